@@ -232,17 +232,17 @@ ADD = (
     "talk.learn.cli:add",
     "talk.cli:add",
     "tui.cli.commands.inspection:add",
-    "tui.cli.commands.inspection:add_recordings",
-    "tui.cli.commands.operate:add_partitions",
+    "tui.cli.commands.inspection:add_recording_commands",
+    "tui.cli.commands.operate:add_rebalance_commands",
     "tui.cli.commands.kv:add",
     "tui.cli.commands.rooms:add",
     "tui.cli.commands.flow:add",
-    "tui.cli.commands.operate:add_fault",
+    "tui.cli.commands.operate:add_fault_commands",
     "tui.cli.commands.sim:add",
     "tui.cli.commands.compare:add",
-    "tui.cli.commands.compare:add_pair",
+    "tui.cli.commands.compare:add_pair_command",
     "talk.cli:add_overlay",
-    "tui.cli.commands.run:add_maelstrom",
+    "tui.cli.commands.run:add_maelstrom_command",
     "tui.cli.commands.guide:add",
 )
 """Functions that register commands, in `--help` order. They are imported only until the requested
@@ -301,7 +301,7 @@ def main(argv: list[str] | None = None) -> int:
 def _run_command(argv: list[str] | None) -> int:
     from tui.cli.errors import EXIT_FAILURE, EXIT_OK, INTERRUPTED, CommandError
     from tui.cli.interrupts import exit_on_interrupt, raise_on_interrupt
-    from tui.cli.output import discard, warn
+    from tui.cli.output import redirect_to_devnull, warn
     from tui.terminal import enable_ascii_fallback
 
     # Replace closed standard streams with the null device, so that reads and writes don't fail.
@@ -327,12 +327,12 @@ def _run_command(argv: list[str] | None) -> int:
     except BrokenPipeError:
         # The reader closed the pipe, as `| head` does. Commands whose exit status is a result
         # handle this case themselves, with `ignore_broken_pipe`.
-        discard(sys.stdout)
+        redirect_to_devnull(sys.stdout)
         return EXIT_OK
     except OSError as error:
         exit_on_interrupt()
         warn(f"{prog}: I/O error: {error.strerror or error}. Check that the output can be written.")
-        discard(sys.stdout)
+        redirect_to_devnull(sys.stdout)
         return EXIT_FAILURE
     finally:
         exit_on_interrupt()

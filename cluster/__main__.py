@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from cluster.config import Config
     from cluster.encryption import Keyring
     from cluster.runtime.driver import Driver
-    from cluster.runtime.node_log import LineFile
+    from cluster.runtime.node_log import BoundedLogFile
     from cluster.runtime.process import Ready, ShutdownRequests
     from cluster.runtime.rooms.host import RoomHost
     from cluster.runtime.storage.store import Store
@@ -92,11 +92,11 @@ def run_node(options: NodeOptions, *, json_errors: bool = False) -> int:
         return 2 if isinstance(error, WrongCallError) else 1
 
 
-def _open_log_file(path: str) -> LineFile | None:
-    from cluster.runtime.node_log import LineFile
+def _open_log_file(path: str) -> BoundedLogFile | None:
+    from cluster.runtime.node_log import BoundedLogFile
 
     try:
-        return LineFile(path) if path else None
+        return BoundedLogFile(path) if path else None
     except OSError as error:
         raise WrongCallError(
             f"cannot open log file {path}: {error.strerror or error}.", kind="bad-log-file"
@@ -114,7 +114,7 @@ class _Security(Struct, frozen=True):
     def tls(self) -> SSLContext | None:
         return None if self.certificate is None else self.certificate.context
 
-    async def follow(self) -> None:
+    async def watch_certificate(self) -> None:
         """Reload the TLS certificate whenever its files change, until the task is cancelled."""
         from cluster.runtime import clock
 
@@ -150,12 +150,12 @@ def _open_store(options: NodeOptions, config: Config) -> Store:
     A directory that was once rejected as outdated stays rejected, unless the user passes
     `--restored`.
     """
-    from cluster.runtime.storage.datadir import unmark_older_copy
+    from cluster.runtime.storage.datadir import unmark_stale_copy
     from cluster.runtime.storage.store import Store
 
     data = Path(options.data)
     if options.restored:
-        unmark_older_copy(data)
+        unmark_stale_copy(data)
     return Store(data, options.name, options.cluster, config.ring.partitions)
 
 
@@ -164,7 +164,7 @@ async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: 
     process to run that code.
     """
     if not options.rooms:
-        return await _run(options, config, json_errors=json_errors)
+        return await _run_until_shutdown(options, config, json_errors=json_errors)
 
     from cluster.runtime.rooms.files import RoomFileError
     from cluster.runtime.rooms.host import RoomHost
@@ -172,14 +172,14 @@ async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: 
     rooms = RoomHost(Path(options.rooms))
     try:
         await rooms.load()
-        return await _run(options, config, json_errors=json_errors, rooms=rooms)
+        return await _run_until_shutdown(options, config, json_errors=json_errors, rooms=rooms)
     except RoomFileError as error:
         raise WrongCallError(f"--rooms {options.rooms}: {error}.", kind=error.kind) from None
     finally:
         await rooms.close()
 
 
-async def _run(
+async def _run_until_shutdown(
     options: NodeOptions,
     config: Config,
     *,
@@ -194,14 +194,18 @@ async def _run(
     from cluster.node import Node
     from cluster.runtime.driver import Driver
     from cluster.runtime.network import addresses
-    from cluster.runtime.network.names import advertised_names, follow_names, resolve_own_addresses
+    from cluster.runtime.network.names import (
+        advertised_names,
+        resolve_own_addresses,
+        watch_dns_changes,
+    )
     from cluster.runtime.node_log import LOG, run_operator_log
     from cluster.runtime.process import Ready, ShutdownRequests
     from cluster.values.members import NodeId
 
     name, security = NodeId(options.name), _load_security(options)
     with ExitStack() as cleanup:
-        udp, tcp = addresses.bind_pair(options.gossip)
+        udp, tcp = addresses.bind_udp_and_tcp(options.gossip)
         cleanup.callback(udp.close)
         cleanup.callback(tcp.close)
         listener = addresses.bind_listener(options.window)
@@ -225,13 +229,13 @@ async def _run(
     tasks = [
         asyncio.create_task(item)
         for item in (
-            run_operator_log(driver, facts=bool(options.log)),
-            security.follow(),
+            run_operator_log(driver, include_facts=bool(options.log)),
+            security.watch_certificate(),
             *([rooms.serve(driver)] if rooms else []),
         )
     ]
     boot_id, last_epoch = os.urandom(4).hex(), store.identity.last_epoch
-    joins, commits = bool(options.join), store.commits
+    joins, commits = bool(options.join), store.commit_count
     driver.feed(
         Booted(resolved.seeds, os.getpid(), boot_id, last_epoch, joins, commits, options.restored)
     )
@@ -239,12 +243,12 @@ async def _run(
     warn_if_unauthenticated(options)
     shutdown.finish_startup(exit_on_eof=options.stdin_guard)
     _print_ready(ready)
-    if not names.numeric:
-        tasks += [asyncio.create_task(follow_names(names, resolved, driver.names_changed))]
+    if not names.all_numeric:
+        tasks += [asyncio.create_task(watch_dns_changes(names, resolved, driver.on_dns_changed))]
     failed = await _wait_for_shutdown(
         driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
     )
-    await driver.drain_feeds(FINAL_FLUSH_S)
+    await driver.close_event_streams(FINAL_FLUSH_S)
     for task in tasks:
         task.cancel()
     await api.close()
@@ -268,10 +272,10 @@ def _print_ready(ready: Ready) -> None:
     sys.stdout.flush()
 
 
-def _log_start(options: NodeOptions, gossip: str, http_address: str) -> None:
+def _log_start(options: NodeOptions, gossip_address: str, http_address: str) -> None:
     from cluster.runtime.node_log import LOG
 
-    details = f"gossip address {gossip}, HTTP address {http_address}, data directory {options.data}"
+    details = f"gossip address {gossip_address}, HTTP address {http_address}, data directory {options.data}"
     LOG.info("started with PID %d in cluster %s: %s", os.getpid(), options.cluster, details)
     if options.join:
         LOG.info("joining the cluster through %s", ", ".join(options.join))

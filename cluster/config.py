@@ -789,7 +789,7 @@ the worker's data to return.
 """
 
 
-def with_architecture(config: Config) -> Config:
+def apply_architecture_quorums(config: Config) -> Config:
     """Return the configuration with the replica count and quorums that its architecture requires."""
     match config.architecture.kind:
         case "masterless":
@@ -842,7 +842,7 @@ FLAPS_COUNTED_MAX: Final = 64
 # and shuffles come from the HyParView paper.
 
 
-class ViewConfig(Struct, frozen=True):
+class HyParViewConfig(Struct, frozen=True):
     """Settings for HyParView membership: view sizes, random walks and maintenance intervals."""
 
     active_max: int = 6
@@ -885,7 +885,7 @@ class ViewConfig(Struct, frozen=True):
     """
 
 
-class TreeConfig(Struct, frozen=True):
+class PlumtreeConfig(Struct, frozen=True):
     """Settings for Plumtree broadcast: announcement intervals, repair timeouts and cache sizes."""
 
     lazy_period_us: int = SECOND

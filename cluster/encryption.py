@@ -103,7 +103,7 @@ class Keyring:
 
         If the changed file is unusable, raise `SecretError` once and keep the previous secrets.
         """
-        changed = self._file.changed()
+        changed = self._file.poll_for_change()
         if not changed and not self._unreadable:
             return False
         before = self._fingerprint()
@@ -145,11 +145,11 @@ class Keyring:
 
     def datagrams(
         self, send: Callable[[bytes, SocketAddress], None], name: str = ""
-    ) -> DatagramSeal:
-        return DatagramSeal(self, send, name)
+    ) -> DatagramCipher:
+        return DatagramCipher(self, send, name)
 
-    def link(self, send: Callable[[bytes], None], *, dialled: bool) -> LinkSeal:
-        return LinkSeal(self, send, dialled=dialled)
+    def link(self, send: Callable[[bytes], None], *, dialled: bool) -> StreamCipher:
+        return StreamCipher(self, send, dialled=dialled)
 
 
 def _nonce(counter: int) -> bytes:
@@ -177,14 +177,14 @@ FIRST_COUNTER: Final = 2**63
 
 
 @lru_cache(maxsize=PEERS_MAX)
-def _receiver_id(boot: bytes, name: str) -> bytes:
+def _receiver_id(boot_id: bytes, name: str) -> bytes:
     """Return the header field that addresses one boot of a node. If the name is empty, the field
     addresses that boot regardless of the node's name.
     """
-    return sha256(boot + name.encode()).digest()[:BOOT_BYTES] if name else boot
+    return sha256(boot_id + name.encode()).digest()[:BOOT_BYTES] if name else boot_id
 
 
-class Session:
+class DecryptionSession:
     """The decryption state for one sender's datagrams: a cipher, and a window for detecting
     replays. It is valid until the sender restarts.
     """
@@ -199,7 +199,7 @@ class Session:
         counter.
         """
 
-    def is_new(self, counter: int) -> bool:
+    def record_if_unseen(self, counter: int) -> bool:
         """Record a counter as received. Return False if it is a replay or is older than the replay
         window.
         """
@@ -216,7 +216,7 @@ class Session:
         return True
 
 
-class _Peer:
+class _PeerCipherState:
     """The encryption state for the peer at one address."""
 
     __slots__ = ("boot", "checks_name", "last", "secret")
@@ -233,7 +233,7 @@ class _Peer:
         """
 
 
-class DatagramSeal:
+class DatagramCipher:
     """Encryption and decryption of the datagrams of the node `name`."""
 
     def __init__(
@@ -246,9 +246,9 @@ class DatagramSeal:
         self._counter = FIRST_COUNTER
         self._ciphers: dict[bytes, AESGCM] = {}
         """Ciphers for outgoing datagrams, by secret ID."""
-        self._sessions: dict[tuple[bytes, bytes], Session] = {}
+        self._sessions: dict[tuple[bytes, bytes], DecryptionSession] = {}
         """Sessions for incoming datagrams, by secret ID and sender's boot ID."""
-        self._peers: dict[SocketAddress, _Peer] = {}
+        self._peers: dict[SocketAddress, _PeerCipherState] = {}
         self._responses_sent = 0
 
     def refresh(self, *, changed: bool) -> None:
@@ -263,7 +263,7 @@ class DatagramSeal:
             for peer in self._peers.values():
                 peer.secret = None
 
-    def seal(self, data: bytes, address: SocketAddress, recipient: str = "") -> bytes:
+    def encrypt(self, data: bytes, address: SocketAddress, recipient: str = "") -> bytes:
         """Encrypt a datagram for the node `recipient`, or for any node at `address` if it is empty."""
         if self._keyring.sends_clear:
             return data
@@ -307,7 +307,7 @@ class DatagramSeal:
             return None
         if session is None:
             session = self._start_session(secret_id, sender, cipher)
-        if not session.is_new(counter):
+        if not session.record_if_unseen(counter):
             raise SealError("sent a replayed packet", "replayed")
         peer = self._get_peer(address)
         peer.boot, peer.checks_name = sender, counter > FIRST_COUNTER
@@ -320,19 +320,19 @@ class DatagramSeal:
             peer.secret = None
         return plaintext
 
-    def _retransmit(self, peer: _Peer, address: SocketAddress) -> None:
+    def _retransmit(self, peer: _PeerCipherState, address: SocketAddress) -> None:
         """Send the last datagram again, unless it already had the peer's boot ID and secret."""
         if peer.last is not None:
             data, recipient, boot, secret = peer.last
             if (boot, secret) != (peer.boot, peer.secret):
-                sealed = self.seal(data, address, recipient)
+                sealed = self.encrypt(data, address, recipient)
                 peer.last = None
                 self._send(sealed, address)
 
-    def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> Session:
+    def _start_session(self, secret_id: bytes, sender: bytes, cipher: AESGCM) -> DecryptionSession:
         if len(self._sessions) >= SESSIONS_MAX:
             self._reset_sessions()
-        session = self._sessions[secret_id, sender] = Session(cipher)
+        session = self._sessions[secret_id, sender] = DecryptionSession(cipher)
         return session
 
     def _reset_sessions(self) -> None:
@@ -355,12 +355,12 @@ class DatagramSeal:
         if len(data) > DATAGRAM_OVERHEAD and self._responses_sent <= BOOT_RESPONSES_MAX:
             self._send(self._encrypt(secret, sender, b""), address)
 
-    def _get_peer(self, address: SocketAddress) -> _Peer:
+    def _get_peer(self, address: SocketAddress) -> _PeerCipherState:
         peer = self._peers.get(address)
         if peer is None:
             if len(self._peers) >= PEERS_MAX:
                 del self._peers[next(iter(self._peers))]
-            peer = self._peers[address] = _Peer()
+            peer = self._peers[address] = _PeerCipherState()
         return peer
 
     def _encrypt(self, secret: Secret, receiver: bytes, data: bytes) -> bytes:
@@ -384,7 +384,7 @@ peer can make a node buffer.
 """
 
 
-class LinkSeal:
+class StreamCipher:
     """Encryption and decryption for one end of a stream connection."""
 
     def __init__(self, keyring: Keyring, send: Callable[[bytes], None], *, dialled: bool) -> None:
@@ -403,7 +403,7 @@ class LinkSeal:
         self._clear = False
 
     @property
-    def ready(self) -> bool:
+    def can_send(self) -> bool:
         """Whether data can be sent. The initiator must first receive the peer's handshake message."""
         return self._clear or self._send_cipher is not None
 
@@ -429,7 +429,7 @@ class LinkSeal:
             self._greeting = GREETING + number + known.ljust(SECRETS_MAX * ID_BYTES, b"\0")
             self._send(self._greeting)
 
-    def seal(self, data: bytes) -> bytes:
+    def encrypt(self, data: bytes) -> bytes:
         """Encrypt data and return the bytes to send on the connection."""
         if self._clear:
             return data
@@ -440,7 +440,9 @@ class LinkSeal:
             sealed = cipher.encrypt(self._sent.to_bytes(12, "big"), data, None)
             return len(sealed).to_bytes(4, "big") + sealed
         starts = range(0, len(data), RECORD_BYTES_MAX)
-        return b"".join([self.seal(data[offset : offset + RECORD_BYTES_MAX]) for offset in starts])
+        return b"".join(
+            [self.encrypt(data[offset : offset + RECORD_BYTES_MAX]) for offset in starts]
+        )
 
     def open(self, data: bytes) -> bytes:
         """Decrypt received bytes and return the plaintext of all complete records.

@@ -309,11 +309,11 @@ class MessageDropped(Struct, frozen=True, array_like=True, tag="msg.drop"):
         if self.reason != "secret":
             return False
         if not self.code:
-            return not _is_legacy_damage_report(self.detail)
+            return not _is_legacy_corruption_detail(self.detail)
         return self.code not in ("damaged", "replayed")
 
 
-def _is_legacy_damage_report(detail: str) -> bool:
+def _is_legacy_corruption_detail(detail: str) -> bool:
     """Return whether `detail` reports corruption, for releases that predate `MessageDropped.code`."""
     return detail.startswith("sent ")
 
@@ -1333,10 +1333,10 @@ def _get_payload_decoder() -> msgspec.msgpack.Decoder[Payload]:
 
 
 def _decode_envelope(envelope: _Envelope) -> Fact:
-    return Fact(**msgspec.structs.asdict(envelope) | {"payload": read_payload(envelope.payload)})
+    return Fact(**msgspec.structs.asdict(envelope) | {"payload": decode_payload(envelope.payload)})
 
 
-def read_facts(data: bytes) -> list[Fact]:
+def decode_facts(data: bytes) -> list[Fact]:
     """Decode a list of node events (`Fact` objects). Raise `msgspec.MsgspecError` if the data isn't
     such a list.
     """
@@ -1346,7 +1346,7 @@ def read_facts(data: bytes) -> list[Fact]:
         return [_decode_envelope(envelope) for envelope in _envelope_list_decoder.decode(data)]
 
 
-def read_fact(data: bytes) -> Fact:
+def decode_fact(data: bytes) -> Fact:
     """Decode one node event (a `Fact`). Raise `msgspec.MsgspecError` if the data isn't an event."""
     try:
         return _get_fact_decoder().decode(data)
@@ -1354,17 +1354,17 @@ def read_fact(data: bytes) -> Fact:
         return _decode_envelope(_envelope_decoder.decode(data))
 
 
-def read_payload(raw: msgspec.Raw) -> Payload:
+def decode_payload(raw: msgspec.Raw) -> Payload:
     """Decode the payload of a node event. Return a `KindUnknown` placeholder if this release can't
     decode the payload.
     """
     try:
         return _get_payload_decoder().decode(raw)
     except msgspec.ValidationError:
-        return KindUnknown(_read_tag(raw))
+        return KindUnknown(_read_payload_tag(raw))
 
 
-def _read_tag(raw: msgspec.Raw) -> str:
+def _read_payload_tag(raw: msgspec.Raw) -> str:
     """Return the tag of an encoded payload, or an empty string if it has no printable tag."""
     try:
         parts = _array_decoder.decode(raw)

@@ -13,7 +13,7 @@ from typing import Final, get_args
 
 from cluster.config import Config
 from cluster.inputs import Received, Rejected
-from cluster.membership.founders import describe_founders
+from cluster.membership.founders import format_voter_options
 from cluster.membership.identity import ClusterIdentity
 from cluster.membership.join import ViewExchange
 from cluster.membership.membership import Membership
@@ -131,10 +131,10 @@ class Inbox:
             return
         sender, body = packet.sender, packet.body
         if type(body) is PushPull and members.founders.differ(body):
-            peer_founders = describe_founders(body.founders or ())
-            detail = f"{sender} uses {peer_founders}, but {out.name} uses {describe_founders(members.founders.names)}"
+            peer_founders = format_voter_options(body.founders or ())
+            detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_voter_options(members.founders.names)}"
             self._reject_foreign(sender, detail, "founders-differ")
-            self.view_exchange.reject_founders(packet, body, event.source)
+            self.view_exchange.reject_voter_mismatch(packet, body, event.source)
             return
         if packet.identity != out.identity and not self.identity.accepts(packet):
             self._reject_foreign(sender, self.identity.describe_rejection(packet), "other-cluster")
@@ -189,7 +189,7 @@ class Inbox:
             case Gossip() | Hello():
                 pass  # The packet's membership updates have already been applied.
 
-    def _on_write(self, event: Received, body: ReplicaWrite) -> None:
+    def _on_replica_write(self, event: Received, body: ReplicaWrite) -> None:
         packet = event.packet
         sender, traced, number = packet.sender, packet.traced, body.number
         partition, key, versions = body.partition, body.key, body.versions
@@ -211,7 +211,7 @@ class Inbox:
             lambda refused: self._acknowledge_write(sender, number, refused, traced, key),
         )
 
-    def _on_written(self, event: Received, body: ReplicaWritten) -> None:
+    def _on_replica_write_ack(self, event: Received, body: ReplicaWritten) -> None:
         number = body.number
         if number > 0:
             self.coordinator.writes.on_replica_response(
@@ -222,7 +222,7 @@ class Inbox:
         else:
             self.hints.on_write_response(number, body.refused)
 
-    def _on_read(self, event: Received, body: ReplicaRead) -> None:
+    def _on_replica_read(self, event: Received, body: ReplicaRead) -> None:
         packet = event.packet
         sender, key, partition = packet.sender, body.key, body.partition
         if not self._validate_replica_request(partition, key, sender):
@@ -233,7 +233,7 @@ class Inbox:
         address = self.members.claims[sender].gossip
         self.out.send(sender, address, "stream", response, traced=packet.traced, key=key)
 
-    def _on_value(self, event: Received, body: ReplicaValue) -> None:
+    def _on_replica_read_response(self, event: Received, body: ReplicaValue) -> None:
         reads = self.coordinator.reads
         sender = event.packet.sender
         reads.value(body.number, sender, body.versions, receiving=body.receiving, owner=body.owner)
@@ -272,7 +272,7 @@ class Inbox:
             case DrainAnswer() as drain_response:
                 self.drain.on_response(drain_response, sender)
 
-    def _on_reaping_message(self, event: Received, body: _ReapingMessage) -> None:
+    def _on_tombstone_gc_message(self, event: Received, body: _ReapingMessage) -> None:
         sender = event.packet.sender
         match body:
             case ReapAsk() as request:
@@ -310,7 +310,7 @@ class Inbox:
         if self._validate_sender(event.packet.sender):
             self.rooms.on_message(body, event.packet.sender)
 
-    def _on_flow_message(self, event: Received, body: _FlowMessage) -> None:
+    def _on_pipeline_message(self, event: Received, body: _FlowMessage) -> None:
         sender = event.packet.sender
         if not self._validate_sender(sender):
             return
@@ -356,16 +356,16 @@ class Inbox:
 # A lookup by type is faster than `match`, where each failed pattern costs 80 ns. Every message type
 # needs an entry here, and a test reports missing entries.
 MESSAGE_HANDLERS: Final[Mapping[type, Callable[..., None]]] = {
-    ReplicaWrite: Inbox._on_write,
-    ReplicaWritten: Inbox._on_written,
-    ReplicaRead: Inbox._on_read,
-    ReplicaValue: Inbox._on_value,
+    ReplicaWrite: Inbox._on_replica_write,
+    ReplicaWritten: Inbox._on_replica_write_ack,
+    ReplicaRead: Inbox._on_replica_read,
+    ReplicaValue: Inbox._on_replica_read_response,
     **dict.fromkeys(get_args(_MembershipMessage), Inbox._on_membership_message),
     **dict.fromkeys(get_args(_PeerMessage), Inbox._on_peer_message),
     **dict.fromkeys(get_args(_RepairMessage), Inbox._on_repair_message),
-    **dict.fromkeys(get_args(_ReapingMessage), Inbox._on_reaping_message),
+    **dict.fromkeys(get_args(_ReapingMessage), Inbox._on_tombstone_gc_message),
     **dict.fromkeys(get_args(_BroadcastMessage), Inbox._on_broadcast_message),
     **dict.fromkeys(get_args(_PolicyMessage), Inbox._on_policy_message),
     **dict.fromkeys(get_args(RoomMessage), Inbox._on_room_message),
-    **dict.fromkeys(get_args(_FlowMessage), Inbox._on_flow_message),
+    **dict.fromkeys(get_args(_FlowMessage), Inbox._on_pipeline_message),
 }

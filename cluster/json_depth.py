@@ -15,11 +15,11 @@ def check_json_depth(document: str, depth_max: int = JSON_DEPTH_MAX) -> None:
     """Raise `ValueError` if a JSON document is nested more than `depth_max` levels deep."""
     if document.count("[") + document.count("{") > depth_max:
         structure = re.sub(r'"(?:[^"\\]++|\\.)*+"?', "", document)
-        if nests_deeper(structure, depth_max):
+        if exceeds_nesting_depth(structure, depth_max):
             raise ValueError(f"the JSON is nested more than {depth_max} levels deep")
 
 
-def nests_deeper(structure: str, depth_max: int) -> bool:
+def exceeds_nesting_depth(structure: str, depth_max: int) -> bool:
     """Return whether brackets and braces are nested more than `depth_max` levels deep. The caller
     must first remove all string literals from the text.
     """

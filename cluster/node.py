@@ -17,7 +17,7 @@ from random import Random
 
 import msgspec
 
-from cluster.config import Config, with_architecture
+from cluster.config import Config, apply_architecture_quorums
 from cluster.effects import DropAll, Effect, PutMeta, Records
 from cluster.facts import (
     FaultHealed,
@@ -57,7 +57,7 @@ from cluster.inputs import (
     TransferCommand,
 )
 from cluster.masters.failover import Failover
-from cluster.masters.fixed import Primary, SingleMaster
+from cluster.masters.fixed import PrimaryPolicy, SingleMaster
 from cluster.masters.forwarding import ForwardedRequests
 from cluster.masters.majority import Majority
 from cluster.membership.identity import ClusterIdentity
@@ -77,9 +77,9 @@ from cluster.report import NodeReport, ReportSources
 from cluster.rooms.service import RoomService
 from cluster.store.antientropy import AntiEntropy
 from cluster.store.coordinator import Coordinator
-from cluster.store.drain import Departure, Drain
+from cluster.store.drain import Drain, GracefulLeave
 from cluster.store.hints import Hints
-from cluster.store.merkle import Leaves, Trees
+from cluster.store.merkle import MerkleLeaves, MerkleTrees
 from cluster.store.misplaced import MisplacedCopies
 from cluster.store.operations import ReplyTo
 from cluster.store.placement import Placement
@@ -111,7 +111,7 @@ class Node:
     ) -> None:
         self.name = name
         self.epoch = epoch
-        config = self.config = with_architecture(config)
+        config = self.config = apply_architecture_quorums(config)
         out = self._out = Outbox(name, epoch, config)
         cache = self._records = records = RecordCache(records)
         out.on_writes = cache.apply_writes
@@ -127,7 +127,7 @@ class Node:
         )
         self.transfers = Transfers(out, config.data, members, placement, records, replica)
         self.coordinator.reads.receiving = self.transfers.receiving
-        self.trees = Trees(out, config.repair, cache, config.ring.partitions)
+        self.trees = MerkleTrees(out, config.repair, cache, config.ring.partitions)
         cache.on_change = self._on_record_changed
         self.misplaced = MisplacedCopies(out, config.repair, placement, cache, hints, self.trees)
         self.misplaced.on_drop = self.transfers.source.on_copy_dropped
@@ -137,25 +137,25 @@ class Node:
             members,
             placement,
             self.trees,
-            Leaves(config.repair, cache),
+            MerkleLeaves(config.repair, cache),
             replica,
             self.coordinator.operations,
             self.misplaced,
         )
         self.antientropy.receiving = self.transfers.receiving
         self.drain = Drain(out, config, members, placement, records, self.transfers, hints)
-        self.drain.complete_owners = self.misplaced.complete_owners
+        self.drain.complete_owners = self.misplaced.count_confirmed_owners
         self.drain.verify_copies = self.antientropy.verify_misplaced_copies
         operations = self.coordinator.operations
         self.reaper = Reaper(
             out, config.reap, members, placement, records, hints, operations, self.reaped_keys
         )
         self.prober = Prober(out, config.membership, members, rng)
-        self.departure = Departure(out, members, placement, self.drain, self.prober.send_gossip)
+        self.departure = GracefulLeave(out, members, placement, self.drain, self.prober.send_gossip)
         self.drain.on_leave = self.departure.on_drain_ended
         self.view_exchange = ViewExchange(out, config.membership, members, rng)
         self.identity = ClusterIdentity(out, members)
-        self.identity.joining = self.view_exchange.joining
+        self.identity.joining = self.view_exchange.is_joining
         self.topics = Topics(out, config.spread, config.observe, members, rng)
         self.rooms = RoomService(
             out, config, members, placement, self.coordinator, cache, self.topics
@@ -216,14 +216,14 @@ class Node:
             or self.placement.ring is not self._checked_ring
         ):
             self._checked_version, self._checked_ring = self._roster.version, self.placement.ring
-            self.rooms.schedule_review()  # A room may now belong on another node.
+            self.rooms.schedule_placement_check()  # A room may now belong on another node.
         effects, out.effects = out.effects, []
         return effects
 
     def _connect_membership_callbacks(self) -> None:
         self.members.on_ring_changed = self.placement.members_changed
         self.members.on_alive = self._on_member_alive
-        self.members.on_removed = self._mark_all_incomplete
+        self.members.on_removed = self._mark_partitions_incomplete
         self.members.on_forgotten = self._save_state
         self.view_exchange.on_all_whole = self._save_state
         self.view_exchange.whole = self.transfers.is_complete
@@ -232,7 +232,7 @@ class Node:
         """Return a table that maps every `Input` type to its handler."""
         return {
             Received: self._inbox.dispatch_packet,
-            TimerFired: self._timer,
+            TimerFired: self._on_timer_fired,
             Persisted: self._on_persisted,
             Requested: self._on_request,
             LinkClosed: self._on_link_closed,
@@ -248,10 +248,10 @@ class Node:
 
     def _on_persisted(self, event: Persisted) -> None:
         self._report.set_disk_error(event.disk_error, event)
-        self._count_commits(event.commits)
-        self._out.persisted(event.token)
+        self._update_commit_count(event.commits)
+        self._out.on_persisted(event.token)
 
-    def _count_commits(self, commits: int) -> None:
+    def _update_commit_count(self, commits: int) -> None:
         disks = self.members.disks
         if commits > disks.commits:
             disks.commits = commits
@@ -260,14 +260,14 @@ class Node:
         self._report.set_disk_error(event.reason, event)
         self._out.emit(PersistFailed(event.reason, event.disk_full, event.disk_cause))
         self.replica.retire_actors()
-        self._out.persist_refused(event.token, event.reason)
+        self._out.on_persist_failed(event.token, event.reason)
         self.trees.invalidate_all()
         self.reaper.rescan_all()
 
     def _on_process_measured(self, event: ProcessMeasured) -> None:
         self._report.measured = event
         self._report.set_disk_error(event.disk_error, event)
-        self._count_commits(event.commits)
+        self._update_commit_count(event.commits)
         self.members.health.record_timer_lag(event.lag_us)
 
     def _on_corruption_found(self, event: CorruptionFound) -> None:
@@ -319,7 +319,7 @@ class Node:
         # voter's disk isn't new even without keys, because it might be an older copy.
         new_disk = drained or event.restored or not (keys or state or self.policy.stores_vote())
         disks.may_be_older_copy = not new_disk
-        self.members.set_disk_epoch(self._load_disk_epoch(new=new_disk))
+        self.members.set_disk_epoch(self._load_disk_epoch(is_new_disk=new_disk))
         if state is not None:
             self.members.restore(state.claims)
         self.identity.boot(event, self._records)
@@ -334,8 +334,8 @@ class Node:
         if drained or (
             state is None and (event.seeds or event.joins or self._report.corrupt_entries)
         ):
-            self._mark_all_incomplete()
-        self.view_exchange.update_seeds(event.seeds, adopt_identity=self.identity.alone)
+            self._mark_partitions_incomplete()
+        self.view_exchange.update_seeds(event.seeds, adopt_identity=self.identity.knows_no_peers)
         config = self.config.membership
         out.set_timer(("probe",), out.now + config.probe_period_us)
         out.set_timer(("gossip",), out.now + config.gossip_period_us)
@@ -343,26 +343,26 @@ class Node:
         out.set_timer(("reconnect",), out.now + config.reconnect_period_us)
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
         self.policy.boot()
-        if self._is_newcomer() and not self.identity.alone:
+        if self._may_join_any_cluster() and not self.identity.knows_no_peers:
             self.view_exchange.join(event.seeds, adopt_identity=True)
         self.rooms.boot()
 
-    def _load_disk_epoch(self, *, new: bool) -> int:
+    def _load_disk_epoch(self, *, is_new_disk: bool) -> int:
         """Return when this disk was first used, as the boot epoch of that run. Return 0 if an
         earlier release created the disk.
         """
         saved_epoch = self._records.meta(DISK_EPOCH_KEY)
-        if saved_epoch and not new:
+        if saved_epoch and not is_new_disk:
             return int(saved_epoch)
-        disk_epoch = self.epoch if new else 0
+        disk_epoch = self.epoch if is_new_disk else 0
         self._out.persist((PutMeta(DISK_EPOCH_KEY, b"%d" % disk_epoch),))
         return disk_epoch
 
     def _on_names_changed(self, event: NamesChanged) -> None:
         self.members.move(event.gossip, event.http_address)
-        self.view_exchange.update_seeds(event.seeds, adopt_identity=self._is_newcomer())
+        self.view_exchange.update_seeds(event.seeds, adopt_identity=self._may_join_any_cluster())
 
-    def _is_newcomer(self) -> bool:
+    def _may_join_any_cluster(self) -> bool:
         """Return whether this node is still new, so that it may join whichever cluster it finds at
         its seed addresses.
 
@@ -370,9 +370,9 @@ class Node:
         connected to each other. Such nodes still count as new until a master has served them.
         """
         founders = self.members.founders
-        return self.identity.alone or (bool(founders.names) and not founders.established)
+        return self.identity.knows_no_peers or (bool(founders.names) and not founders.established)
 
-    def _mark_all_incomplete(self) -> None:
+    def _mark_partitions_incomplete(self) -> None:
         """Mark all local partitions as possibly missing writes. Each partition must then be merged
         with other replicas before it serves reads.
         """
@@ -382,7 +382,7 @@ class Node:
     def _load_state(self) -> SavedState | None:
         """Load the state that the previous boot saved. Return None if it is missing or corrupt."""
         blob = self._records.meta(SAVED_STATE)
-        state = read_saved_state(blob) if blob is not None else None
+        state = decode_saved_state(blob) if blob is not None else None
         if blob is not None and state is None:
             self._on_corruption_found(CorruptionFound("memory", -1, 1))
         return state
@@ -402,17 +402,17 @@ class Node:
             drained,
             tuple(sorted(self.transfers.unproven)),
         )
-        self._out.persist((PutMeta(SAVED_STATE, state.blob()),))
+        self._out.persist((PutMeta(SAVED_STATE, state.to_bytes()),))
 
     # --- events that affect several components ------------------------------------------------
 
     def _on_record_changed(
         self, partition: int, key: bytes, old: Record | None, new: Record | None
     ) -> None:
-        self.rooms.record_changed(partition, key, new)
+        self.rooms.on_stored_record_changed(partition, key, new)
         if self.policy.merges:
             self.trees.changed(partition, key, old, new)
-            self.reaper.changed(partition, new)
+            self.reaper.on_record_changed(partition, new)
 
     def _on_member_alive(self, name: NodeId) -> None:
         self.view_exchange.on_member_alive(name)
@@ -421,7 +421,7 @@ class Node:
         if self.policy.merges:
             self.hints.deliver(name)
             self.transfers.run_pending()
-            self.antientropy.peer_alive(name)
+            self.antientropy.schedule_early_round(name)
 
     def _on_ring_changed(self, old: Ring, new: Ring) -> None:
         if self.policy.merges:
@@ -444,7 +444,7 @@ class Node:
         self.hints.peer_lost(name)
         self.transfers.peer_lost(name)
         self.antientropy.peer_lost(name)
-        self.flows.link_closed(name)
+        self.flows.mark_links_broken(name)
 
     # --- requests -----------------------------------------------------------------------------
 
@@ -454,18 +454,18 @@ class Node:
                 self.coordinator.request(ReplyTo(event.id), request)
             case JoinCommand(address):
                 if len(self.placement.ring.members) == 1:
-                    self._mark_all_incomplete()
-                self.identity.become_newcomer()
+                    self._mark_partitions_incomplete()
+                self.identity.allow_adopting_cluster_id()
                 self.view_exchange.join((address,), adopt_identity=True)
                 self._out.reply(event.id, None)
             case LeaveCommand():
                 self.departure.leave(event.id, drain=self.policy.merges)
             case DrainCommand(on):
-                self._drain(event.id, on=on)
+                self._handle_drain_request(event.id, draining=on)
             case ForgetCommand(names):
-                self._forget(event.id, names)
+                self._forget_members(event.id, names)
             case TransferCommand() as command:
-                self.transfers.command(event.id, command)
+                self.transfers.cancel_or_resume(event.id, command)
             case SnapshotQuery():
                 self._out.reply(event.id, self._out.make_private_fact(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
@@ -478,28 +478,28 @@ class Node:
                 self.topics.request(event.id, request)
                 self.rooms.on_subscribers_changed()
 
-    def _drain(self, request: RequestId, *, on: bool) -> None:
+    def _handle_drain_request(self, request_id: RequestId, *, draining: bool) -> None:
         if not self.policy.merges:
             reason = "this architecture has no partitions that another node could take over"
-            self._out.reply(request, Refusal(409, "nothing to drain", reason))
+            self._out.reply(request_id, Refusal(409, "nothing to drain", reason))
             return
-        if on:
+        if draining:
             self.drain.begin(leaving=False)
         else:
-            self.drain.undo()
+            self.drain.cancel_drain()
         self.departure.notify_members()
         self._save_state()
-        self._out.reply(request, None)
+        self._out.reply(request_id, None)
 
-    def _forget(self, request: RequestId, names: tuple[NodeId, ...]) -> None:
+    def _forget_members(self, request_id: RequestId, names: tuple[NodeId, ...]) -> None:
         unsupported = (
             ""
             if self.policy.merges
             else "members can't be forgotten in an architecture that depends on its founders"
         )
         for name in names:
-            if reason := unsupported or self.members.describe_forget_obstacle(name):
-                self._out.reply(request, Refusal(409, "not forgotten", reason))
+            if reason := unsupported or self.members.format_forget_error(name):
+                self._out.reply(request_id, Refusal(409, "not forgotten", reason))
                 return
         for name in names:
             self.members.forget(name)
@@ -510,23 +510,23 @@ class Node:
                 "not stored",
                 f"the change could not be saved, so a restart would undo it: {error}",
             )
-            self._out.reply(request, refusal if error else None)
+            self._out.reply(request_id, refusal if error else None)
 
         self._out.persist((), on_stored)
 
     # --- timers -------------------------------------------------------------------------------
 
-    def _timer(self, event: TimerFired) -> None:
+    def _on_timer_fired(self, event: TimerFired) -> None:
         self._timer_handlers[event.timer[0]](event.timer, self._out.now - event.due)
 
     def _on_probe_timer(self, _timer: TimerKey, late_us: int) -> None:
         if late_us > self.config.membership.stall_us:
             self._out.emit(StallNoticed(late_us))
         if late_us > self.config.rooms.doubt_us:
-            self.rooms.on_pause()
+            self.rooms.on_process_paused()
         self.prober.tick()
 
-    def _on_pulse_timer(self, _timer: TimerKey, _late: int) -> None:
+    def _on_metrics_timer(self, _timer: TimerKey, _late_us: int) -> None:
         self._report.pulse()
         self.flows.pulse()
         self.rooms.pulse()
@@ -538,16 +538,16 @@ class Node:
         """
         return {
             "probe": self._on_probe_timer,
-            "ping": lambda timer, late_us: self.prober.ping_timed_out(int(timer[1]), late_us),
-            "probed": lambda timer, late_us: self.prober.probe_ended(int(timer[1]), late_us),
+            "ping": lambda timer, late_us: self.prober.on_ping_timeout(int(timer[1]), late_us),
+            "probed": lambda timer, late_us: self.prober.on_probe_timeout(int(timer[1]), late_us),
             "gossip": lambda _timer, _late: self.prober.gossip(),
-            "suspect": lambda timer, late_us: self.members.suspicion_expired(
+            "suspect": lambda timer, late_us: self.members.on_suspicion_timeout(
                 NodeId(timer[1]), late_us
             ),
             "evict": lambda timer, late_us: self.members.evict(NodeId(timer[1]), late_us),
-            "pulse": self._on_pulse_timer,
+            "pulse": self._on_metrics_timer,
             "flow": lambda timer, _late: self.flows.wake(timer[1]),
-            "ops": lambda _timer, _late: self.coordinator.sweep(),
+            "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
             "ring": lambda _timer, _late: self.placement.settle(),
             "nack": lambda timer, _late: self.prober.proxy_ping_timed_out(int(timer[1])),
             "reap": lambda _timer, _late: self.reaper.tick(),
@@ -555,7 +555,7 @@ class Node:
             "reconnect": lambda _timer, _late: self.view_exchange.reconnect(),
             "remember": lambda _timer, _late: self._save_state(),
             "left": lambda _timer, _late: self.departure.finish_leaving(),
-            "hints": lambda timer, _late: self.hints.retry(NodeId(timer[1])),
+            "hints": lambda timer, _late: self.hints.retry_delivery(NodeId(timer[1])),
             "transfers": lambda _timer, _late: self.transfers.run_pending(),
             "drain": lambda _timer, _late: self.drain.tick(),
             "spread": lambda timer, _late: self.topics.wake(timer[1]),
@@ -585,12 +585,12 @@ class SavedState(msgspec.Struct, frozen=True, array_like=True):
     unproven: tuple[int, ...] = ()
     """Partitions whose data may be incomplete (see `Transfers.unproven`)."""
 
-    def blob(self) -> bytes:
+    def to_bytes(self) -> bytes:
         """Encode the state for storage."""
         return msgspec.msgpack.encode(self)
 
 
-def read_saved_state(blob: bytes) -> SavedState | None:
+def decode_saved_state(blob: bytes) -> SavedState | None:
     """Decode a stored `SavedState`, or return None if it is corrupt."""
     try:
         return msgspec.msgpack.decode(blob, type=SavedState)
@@ -604,7 +604,7 @@ def create_policy(
     """Create the policy for the configured architecture.
 
     To add an architecture, write a `Policy` in `cluster.masters`, add its ownership table to
-    `cluster.store.ring.build_layout`, add its settings to `cluster.config.with_architecture`, and add a
+    `cluster.store.ring.build_layout`, add its settings to `cluster.config.apply_architecture_quorums`, and add a
     case here. Other components don't depend on the architecture. They check `Policy.merges` if they
     only apply to replicas that merge.
     """
@@ -617,7 +617,7 @@ def create_policy(
         case "single":
             return SingleMaster(out, config, relays)
         case "primary":
-            return Primary(out, config, relays, operations, coordinator.execute)
+            return PrimaryPolicy(out, config, relays, operations, coordinator.execute)
         case "failover":
             return Failover(out, members, records, operations, relays)
         case "majority":

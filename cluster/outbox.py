@@ -113,7 +113,7 @@ class Outbox:
         return self._cause
 
     @property
-    def seq(self) -> int:
+    def last_fact_seq(self) -> int:
         return self._seq
 
     def emit(self, payload: Payload, causes: tuple[FactId, ...] | None = None) -> Fact:
@@ -157,8 +157,8 @@ class Outbox:
             fact = self.emit(MessageReceived(packet.sender, packet.epoch, packet.number, kind))
             self._cause = (fact.id,)
 
-    def may_trace(self, cost: int = 1) -> bool:
-        """Return whether the rate limit for tracing allows `cost` more messages. If so, count them
+    def may_trace(self, message_count: int = 1) -> bool:
+        """Return whether the rate limit for tracing allows `message_count` more messages. If so, count them
         against the limit.
         """
         rate = self.config.observe.traced_messages_per_s
@@ -166,8 +166,8 @@ class Outbox:
         if tokens > rate:
             tokens = float(rate)
         self._trace_at = self.now
-        allowed = tokens >= cost
-        self._trace_tokens = tokens - cost if allowed else tokens
+        allowed = tokens >= message_count
+        self._trace_tokens = tokens - message_count if allowed else tokens
         return allowed
 
     def send(
@@ -223,9 +223,9 @@ class Outbox:
 
     # --- timers, disk writes and replies -----------------------------------------------------
 
-    def set_timer(self, timer: TimerKey, due: int) -> None:
-        """Schedule a `TimerFired` input for the time `due`."""
-        self.effects.append(SetTimer(timer, due))
+    def set_timer(self, timer: TimerKey, due_us: int) -> None:
+        """Schedule a `TimerFired` input for the time `due_us`."""
+        self.effects.append(SetTimer(timer, due_us))
 
     def cancel_timer(self, timer: TimerKey) -> None:
         self.effects.append(CancelTimer(timer))
@@ -243,20 +243,20 @@ class Outbox:
             self._callbacks[self._token] = (self._cause, on_stored)
         self.effects.append(Persist(self._token, writes))
 
-    def persisted(self, token: int) -> None:
-        """Run the callbacks of all writes up to and including `token`, in order."""
+    def on_persisted(self, write_token: int) -> None:
+        """Run the callbacks of all writes up to and including `write_token`, in order."""
         while self._callbacks:
             first = next(iter(self._callbacks))
-            if first > token:
+            if first > write_token:
                 return
             self._cause, callback = self._callbacks.pop(first)
             callback("")
 
-    def persist_refused(self, token: int, reason: str) -> None:
-        """Report a failed disk write to its callback. `token` identifies the write, and `reason` is
+    def on_persist_failed(self, write_token: int, reason: str) -> None:
+        """Report a failed disk write to its callback. `write_token` identifies the write, and `reason` is
         the error message.
         """
-        entry = self._callbacks.pop(token, None)
+        entry = self._callbacks.pop(write_token, None)
         if entry is not None:
             self._cause, callback = entry
             callback(reason)

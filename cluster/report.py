@@ -124,7 +124,7 @@ class NodeReport(Struct):
         return True
 
     def _count_owned_keys(self) -> int:
-        return sum(map(self.sources.records.keys, self.sources.placement.owned()))
+        return sum(map(self.sources.records.keys, self.sources.placement.owned_partitions()))
 
     def _tree_comparisons(self) -> tuple[TreeComparison, ...]:
         """Return the latest results of comparing Merkle trees with peers. The result is empty in
@@ -136,7 +136,7 @@ class NodeReport(Struct):
     def snapshot(self) -> SnapshotTaken:
         """Return a snapshot of the node's complete state."""
         sources = self.sources
-        own = sources.members.own
+        own = sources.members.own_claim
         return SnapshotTaken(
             name=own.name,
             incarnation=own.incarnation,
@@ -157,12 +157,12 @@ class NodeReport(Struct):
             disk_error=self.disk_error,
             disk_full=self.disk_full,
             disk_cause=self.disk_cause,
-            transfers=sources.transfers.rows(),
+            transfers=sources.transfers.status_rows(),
             trees=self._tree_comparisons(),
             drain=sources.drain.progress(),
             architecture=self.config.architecture.kind,
             followed_master=sources.coordinator.policy.rule(),
-            rooms=tuple(sources.rooms.rows()),
+            rooms=tuple(sources.rooms.status_rows()),
             room_code=sources.rooms.code(),
             keys_by_partition=tuple(map(sources.records.keys, range(self.config.ring.partitions))),
             cluster=format_cluster_name(self.config.cluster, self.out.identity),
@@ -184,7 +184,7 @@ class NodeReport(Struct):
             sum(failed for at, _, failed in intervals if at > now - RECENT_US // 2),
         )
 
-    def _take_rates(self) -> OperationRates:
+    def _take_operation_rates(self) -> OperationRates:
         rates = self.sources.coordinator.operations.latencies.take()
         if total := rates.puts + rates.gets:
             self.operations.append((self.out.now, total, rates.failed))
@@ -197,8 +197,8 @@ class NodeReport(Struct):
         out.emit(
             PulseReported(
                 interval_us=out.now - self.pulsed_at,
-                incarnation=sources.members.own.incarnation,
-                rates=self._take_rates(),
+                incarnation=sources.members.own_claim.incarnation,
+                rates=self._take_operation_rates(),
                 sent=out.sent,
                 received=out.received,
                 dropped=self.dropped,
@@ -220,7 +220,7 @@ class NodeReport(Struct):
                 delivered=out.delivered,
                 rooms=sources.rooms.take_counts(),
                 room_code=sources.rooms.code(),
-                topics=sources.topics.subscribers.tally(out.published, measured.missed),
+                topics=sources.topics.subscribers.topic_counts(out.published, measured.missed),
                 bytes_by_kind=measured.bytes_by_kind,
                 round_trips=sources.members.take_round_trips(),
                 disk_bytes=measured.disk_bytes,

@@ -109,7 +109,7 @@ class SecretFile:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        self._stamp = self._read_stamp()
+        self._stamp = self._read_mtime_size_inode()
 
     def lines(self) -> list[bytes]:
         try:
@@ -128,12 +128,12 @@ class SecretFile:
         stripped = (line.strip() for line in data.splitlines())
         return [line for line in stripped if line and not line.startswith(b"#")]
 
-    def changed(self) -> bool:
+    def poll_for_change(self) -> bool:
         """Return whether the file was modified or replaced since the previous call."""
-        before, self._stamp = self._stamp, self._read_stamp()
+        before, self._stamp = self._stamp, self._read_mtime_size_inode()
         return self._stamp != before
 
-    def _read_stamp(self) -> tuple[int, int, int]:
+    def _read_mtime_size_inode(self) -> tuple[int, int, int]:
         try:
             status = self.path.stat()
         except OSError:

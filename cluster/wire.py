@@ -104,23 +104,23 @@ def encode_calls(cluster: str, calls: list[bytes], *, compound: bool) -> bytes:
     )
 
 
-class _UnreadCompound(msgspec.Struct, array_like=True, tag=82):
+class _UndecodedCompound(msgspec.Struct, array_like=True, tag=82):
     """A batch of messages (`Compound`) whose individual messages haven't been decoded yet."""
 
     messages: tuple[msgspec.Raw, ...]
 
 
-class _UnreadPacket(msgspec.Struct, array_like=True):
+class _UndecodedPacket(msgspec.Struct, array_like=True):
     cluster: str
     sender: str
     epoch: int
     number: int
     hlc: int
     traced: bool
-    body: _UnreadCompound
+    body: _UndecodedCompound
 
 
-_decode_unread = msgspec.msgpack.Decoder(_UnreadPacket).decode
+_decode_unread = msgspec.msgpack.Decoder(_UndecodedPacket).decode
 _decode_call = msgspec.msgpack.Decoder(ClientCall).decode
 
 
@@ -145,24 +145,24 @@ def decode(data: bytes | memoryview) -> Packet:
     """Decode and validate a packet. Raise `MalformedMessageError` if it is invalid."""
     try:
         packet = _decode(data)
-        _check_origin(packet.sender, packet.identity)
+        _validate_sender(packet.sender, packet.identity)
         body = packet.body
         for message in body.messages if type(body) is Compound else (body,):
             if type(message) is ReplicaWrite and message.hint_for:
-                _check_origin(message.hint_for, "")
+                _validate_sender(message.hint_for, "")
     except UNDECODABLE as error:
         raise MalformedMessageError(str(error)) from None
     return packet
 
 
 @lru_cache(maxsize=1_024)
-def _check_origin(name: str, identity: str) -> None:
+def _validate_sender(node_name: str, cluster_id: str) -> None:
     """Validate a node name and a cluster identity against their patterns.
 
     The result is cached, because matching would take two thirds of the time to decode a short
     packet.
     """
-    msgspec.convert((name, identity), Origin)
+    msgspec.convert((node_name, cluster_id), Origin)
 
 
 class Deframer:

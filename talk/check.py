@@ -93,7 +93,7 @@ def slide_order(deck: Deck) -> list[int]:
     return [p for p in shown if p not in extra] + extra
 
 
-def claimed_experiments(deck: Deck, only_slide: int | None = None) -> list[str]:
+def experiments_with_claims(deck: Deck, only_slide: int | None = None) -> list[str]:
     """Return the names of the experiments whose results the slide deck makes claims about.
 
     If `only_slide` is given, consider only the slide at that index.
@@ -129,7 +129,7 @@ async def check(
         indexes = [only_slide]
     try:
         for index in indexes:
-            performance.go_to(index)
+            performance.go_to_slide(index)
             stuck = await _run_slide(performance, on_step or (lambda _performance: None))
             director = performance.director
             runs, entered_at = tuple(director.runs), director.entered
@@ -161,10 +161,10 @@ def _add_unplayed_claims(slide: Slide, results: tuple[ClaimResult, ...]) -> tupl
     """
     seen = {j.claim.pair for j in results}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
-    return (*results, *(_unknown_result(claim) for claim in missing))
+    return (*results, *(_unmeasured_claim_result(claim) for claim in missing))
 
 
-def _unknown_result(claim: DeckClaim) -> ClaimResult:
+def _unmeasured_claim_result(claim: DeckClaim) -> ClaimResult:
     return ClaimResult(claim, "unknown", f"the experiment {claim.pair} did not run")
 
 
@@ -180,16 +180,16 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
     while True:
         await performance.settled()
         performance.tick()
-        if performance.busy:
+        if performance.is_busy:
             idle_us = 0
             continue  # Process the effects of the action before deciding anything.
-        waiting_for = director.waits_for()
+        waiting_for = director.wait_reason()
         if waiting_for not in ("key", "end") or _has_pending_deadline(performance):
             idle_us = 0
         elif _has_more_steps(performance):
             idle_us = 0
             on_step(performance)
-            performance.forward()
+            performance.step_forward()
             assert director.place == index, "revealing the next step must not change the slide"
             continue
         elif (

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import port
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
-from tui.cli.options import add_appearance, appearance_from_args
+from tui.cli.options import add_appearance_options, appearance_from_args
 from tui.cli.output import say, show, warn
 from tui.cli.parser import Commands, run_async
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from talk.check import SlideReport
     from talk.deck.model import Deck
     from talk.presenter.audience_page import AudiencePage
-    from talk.presenter.server import Notes
+    from talk.presenter.server import PresenterViewServer
     from talk.stage.app import StageApp
     from talk.stage.performance import PerformanceListener
 
@@ -79,19 +79,21 @@ def open_presenter_view(args: argparse.Namespace) -> int:
     return code or EXIT_OK
 
 
-async def serve_notes(app: StageApp, args: argparse.Namespace) -> Notes | None:
-    from talk.presenter.server import Notes, NotesError
+async def serve_notes(app: StageApp, args: argparse.Namespace) -> PresenterViewServer | None:
+    from talk.presenter.server import NotesError, PresenterViewServer
     from talk.rehearsal import TimingError, load_timings
 
     if args.notes is None:
         return None
     host = args.notes_host or LOOPBACK
     try:
-        notes = Notes(app.performance, app, load_timings(app.performance.deck), stage=app)
+        notes = PresenterViewServer(
+            app.performance, app, load_timings(app.performance.deck), stage=app
+        )
         await notes.start(host, int(args.notes))
     except (NotesError, TimingError) as error:
         raise CommandError(str(error), EXIT_USAGE) from None
-    app.on_tick.append(notes.changed)
+    app.on_tick.append(notes.update_timers)
     warning = "" if host == LOOPBACK else " Anyone with this URL can control the talk."
     say(f"Presenter view: {notes.address}")
     say(f"  Open it in a browser, or run `talk --notes URL` in another terminal.{warning}")
@@ -110,12 +112,12 @@ async def wait_for_enter() -> None:
     loop = asyncio.get_running_loop()
     pressed = loop.create_future()
 
-    def read() -> None:
+    def read_stdin_line() -> None:
         sys.stdin.readline()
         if not pressed.done():
             pressed.set_result(None)
 
-    loop.add_reader(sys.stdin.fileno(), read)
+    loop.add_reader(sys.stdin.fileno(), read_stdin_line)
     try:
         await pressed
     finally:
@@ -148,7 +150,7 @@ async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> Audien
         await audience_page.start()
     except ServeError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
-    app.on_tick.append(audience_page.changed)
+    app.on_tick.append(audience_page.send_current_screen)
     say(audience_page.announcement)
     return audience_page
 
@@ -278,7 +280,7 @@ def add(commands: Commands) -> None:
     )
     add_notes_options(command)
     add_serve_options(command)
-    add_appearance(command)
+    add_appearance_options(command)
     command.epilog = TALK_EPILOG.format(prog=commands.top.prog)
     command.formatter_class = argparse.RawDescriptionHelpFormatter
 
@@ -289,7 +291,7 @@ def talk(args: argparse.Namespace) -> int:
     if args.words:
         return cli_files.print_keywords()
     if args.save_elixir is not None:
-        return elixir_project.save_project(args.save_elixir)
+        return elixir_project.copy_project_to(args.save_elixir)
     if args.lint:
         return cli_files.lint(args.deck or BUNDLED_DECK)
     _validate_options(args)
@@ -297,11 +299,11 @@ def talk(args: argparse.Namespace) -> int:
         return open_presenter_view(args)
     deck = _load_deck(args.deck or BUNDLED_DECK)
     if args.shipped:
-        args.recorded = cli_files.fallback_path(deck)
+        args.recorded = cli_files.fallback_recording_path(deck)
     cli_files.check_output_paths(args, deck)
     if args.check or args.export is not None:
-        return run_async(_check(deck, args))
-    return run_async(_present(deck, args))
+        return run_async(_run_deck_check(deck, args))
+    return run_async(_present_deck(deck, args))
 
 
 def _load_deck(path: Path) -> Deck:
@@ -313,9 +315,9 @@ def _load_deck(path: Path) -> Deck:
 
     pairs = frozenset(PAIRS)
     try:
-        return open_deck(str(path), measures=MEASURES, pairs=pairs)
+        return open_deck(str(path), measures=MEASURES, experiment_names=pairs)
     except DeckError as error:
-        more = len(find_deck_errors(str(path), measures=MEASURES, pairs=pairs)) - 1
+        more = len(find_deck_errors(str(path), measures=MEASURES, experiment_names=pairs)) - 1
         hint = f" ({more} more; use --lint to list all errors)" if more > 0 else ""
         raise CommandError(f"{error}{hint}", EXIT_INVALID_DECK) from None
 
@@ -368,7 +370,7 @@ def _first_slide_index(deck: Deck, args: argparse.Namespace) -> int:
     return 0
 
 
-async def _present(deck: Deck, args: argparse.Namespace) -> int:
+async def _present_deck(deck: Deck, args: argparse.Namespace) -> int:
 
     from talk import cli_files
     from talk.stage.app import StageApp, StageOptions
@@ -376,8 +378,8 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     from talk.stage.pair_worker import PairWorkers
     from talk.stage.performance import Performance
     from talk.stage.simulated import PacedBackend, SimulatedBackend
-    from tui.app import ignore_suspend, leave_on_signal
-    from tui.dashboard.heap import configure_collector
+    from tui.app import ignore_ctrl_z, leave_on_signal
+    from tui.dashboard.heap import configure_gc
     from tui.terminal import can_draw
 
     start = _first_slide_index(deck, args)
@@ -392,14 +394,14 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
         backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=True)
     else:
         workers = PairWorkers(args.seed)
-        workers.preload(cli_files.saved_experiment_results(deck))
+        workers.preload_results(cli_files.saved_experiment_results(deck))
         backend = (
             PacedBackend(SimulatedBackend(args.seed, workers))
             if args.simulated
             else LiveBackend(args.seed, workers)
         )
     performance = Performance(deck, backend)
-    cli_files.attach_fallback(deck, performance)
+    cli_files.attach_fallback_recording(deck, performance)
     app = StageApp(performance, StageOptions(appearance_from_args(args), start, args.seed))
     leave_on_signal(app.leave)
     notes = await serve_notes(app, args)
@@ -412,7 +414,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
             audience_page = await serve_audience_page(app, args)
             if notes is not None or audience_page is not None:
                 await wait_for_enter()
-            configure_collector()
+            configure_gc()
             if args.rehearse is not None:
                 rehearsal = cleanup.enter_context(
                     cli_files.record_rehearsal(deck, args.rehearse, args.prog, paced=True)
@@ -423,7 +425,7 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
                 headless=not has_terminal, size=None if has_terminal else SIZE
             )
         finally:
-            ignore_suspend()
+            ignore_ctrl_z()
             for page in (notes, audience_page):
                 if page is not None:
                     await page.stop()
@@ -434,10 +436,10 @@ async def _present(deck: Deck, args: argparse.Namespace) -> int:
     return code or EXIT_OK
 
 
-async def _check(deck: Deck, args: argparse.Namespace) -> int:
+async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
     from talk import cli_files
     from talk import report as reporting
-    from talk.check import check, claimed_experiments
+    from talk.check import check, experiments_with_claims
     from talk.deck.titles import deck_title
     from talk.export import PageExport
     from talk.stage.live import LiveBackend
@@ -447,7 +449,7 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     only = None if args.slide is None else _first_slide_index(deck, args)
     workers = PairWorkers(args.seed)
     if args.recorded is None:
-        workers.prefetch(claimed_experiments(deck, only))
+        workers.prefetch_results(experiments_with_claims(deck, only))
     backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
         backend, backend_name = (
@@ -460,7 +462,7 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
         )
 
     def on_slide(slide: SlideReport) -> None:
-        show([reporting.slide_line(slide)])
+        show([reporting.slide_summary_line(slide)])
 
     show([f"{deck_title(deck)}, on {backend_name}, seed {args.seed}"])
     with ExitStack() as cleanup:
@@ -480,7 +482,7 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
                 on_step=export.collector,
                 listeners=listeners,
             )
-            await export.ready()
+            await export.wait_for_animations()
         finally:
             await export.stop()
     for line in reporting.failure_lines(report, _rerun_command(args)):
@@ -491,9 +493,11 @@ async def _check(deck: Deck, args: argparse.Namespace) -> int:
     # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, with_notes=args.with_notes or args.deck is None)
     if args.junit is not None:
-        cli_files.save(args.junit, reporting.as_junit(report))
+        cli_files.write_output_file(args.junit, reporting.as_junit(report))
     if args.json is not None:
-        cli_files.save(args.json, json.dumps(reporting.as_json(report, args.seed), indent=1) + "\n")
+        cli_files.write_output_file(
+            args.json, json.dumps(reporting.as_json(report, args.seed), indent=1) + "\n"
+        )
     if rehearsal is not None and rehearsal.error_message:
         return report.exit_status or EXIT_FAILURE  # The requested recording is incomplete.
     return report.exit_status
@@ -531,14 +535,14 @@ def add_overlay(commands: Commands) -> None:
     )
     command.epilog = OVERLAY_EPILOG
     command.formatter_class = argparse.RawDescriptionHelpFormatter
-    add_appearance(command)
+    add_appearance_options(command)
 
 
 def overlay(args: argparse.Namespace) -> int:
-    return run_async(_watch_overlay(args))
+    return run_async(_play_overlay_animation(args))
 
 
-async def _watch_overlay(args: argparse.Namespace) -> int:
+async def _play_overlay_animation(args: argparse.Namespace) -> int:
     import os
 
     from talk.pictures.animations import AnimationError, simulate_overlay

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, show, warn
-from tui.dashboard.saving import is_device, replace_text
+from tui.dashboard.saving import is_device, overwrite_text_file
 
 if TYPE_CHECKING:
     from cluster.experiments.pairs.model import PairRecord
@@ -60,7 +60,7 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
         if not is_device(path):
             taken[real] = f"the output of {option}"
         if option == "--rehearse":
-            _check_new_file(path)
+            _check_can_create_file(path)
             check_writable(experiment_results_path(path))
         else:
             check_writable(path)
@@ -82,7 +82,7 @@ def _source_files(deck: Deck) -> list[str]:
     return [deck.path, *deck.files]
 
 
-def _check_new_file(path: Path) -> None:
+def _check_can_create_file(path: Path) -> None:
     """Raise `CommandError` if the path exists or isn't writable. Recordings are never overwritten."""
     if path.exists() or path.is_symlink():
         raise CommandError(f"{path} already exists; choose another name", EXIT_FAILURE)
@@ -100,18 +100,18 @@ def check_writable(path: Path) -> None:
         if not existed:
             path.resolve().unlink()  # For a symbolic link, the new file is the target.
     except OSError as error:
-        raise _write_error(path, error) from None
+        raise _cannot_write_error(path, error) from None
 
 
-def save(path: Path, text: str) -> None:
+def write_output_file(path: Path, text: str) -> None:
     """Write an output file. Raise `CommandError` on failure."""
     try:
-        replace_text(path, text)
+        overwrite_text_file(path, text)
     except OSError as error:
-        raise _write_error(path, error) from None
+        raise _cannot_write_error(path, error) from None
 
 
-def _write_error(path: Path, error: OSError) -> CommandError:
+def _cannot_write_error(path: Path, error: OSError) -> CommandError:
     return CommandError(
         f"cannot write {path}: {error.strerror or error}; choose another path", EXIT_FAILURE
     )
@@ -178,10 +178,10 @@ def lint(path: Path) -> int:
     from talk.stage.measures import MEASURES
 
     known, pairs = MEASURES, frozenset(PAIRS)
-    errors = find_deck_errors(str(path), measures=known, pairs=pairs)
+    errors = find_deck_errors(str(path), measures=known, experiment_names=pairs)
     if errors:
         raise CommandError("\n".join(map(str, errors)), EXIT_INVALID_DECK)
-    deck = open_deck(str(path), measures=known, pairs=pairs)
+    deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
     lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: no problems found"]
     show([*lines, *filter(None, [speaking_time_summary(deck)])])
@@ -197,7 +197,7 @@ def reload_when_saved(app: StageApp) -> DeckReloader:
 
     performance, path = app.performance, app.performance.deck.path
     reloader = DeckReloader(
-        performance, lambda: open_deck(path, measures=MEASURES, pairs=frozenset(PAIRS))
+        performance, lambda: open_deck(path, measures=MEASURES, experiment_names=frozenset(PAIRS))
     )
     reloader.on_reload.append(lambda: app.films.begin(performance.deck))
     app.on_tick.append(reloader.poll)
@@ -207,7 +207,7 @@ def reload_when_saved(app: StageApp) -> DeckReloader:
 # --- rehearse, --from and the fallback recording ---------------------------------------------------
 
 
-def fallback_path(deck: Deck) -> Path:
+def fallback_recording_path(deck: Deck) -> Path:
     """Return the path of the deck's fallback recording for `--recorded`. Raise `CommandError` if
     it's missing.
     """
@@ -237,7 +237,7 @@ def open_recorded_backend(deck: Deck, path: Path, *, real_time: bool) -> Recorde
     return backend
 
 
-def attach_fallback(deck: Deck, performance: Performance) -> None:
+def attach_fallback_recording(deck: Deck, performance: Performance) -> None:
     """Load the deck's backup recording, if there is one.
 
     The presenter can switch to this recording if the live demo fails. If the recording can't be

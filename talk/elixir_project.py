@@ -20,7 +20,7 @@ def project_files() -> list[Path]:
     return sorted(path for path in paths if _BUILD_OUTPUT.isdisjoint(path.parts))
 
 
-def save_project(folder: Path) -> int:
+def copy_project_to(folder: Path) -> int:
     """Copy the project to a new or empty directory. Raise `CommandError` on failure."""
     paths = project_files()
     try:

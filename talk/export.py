@@ -38,7 +38,7 @@ from talk.stage.painting import StageScene, paint
 from talk.stage.performance import Performance
 from tui.cli.output import say
 from tui.draw.frame import Frame
-from tui.draw.svg import svg
+from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
 from tui.scene import ON_STAGE, Scene
 
@@ -109,15 +109,15 @@ class ShotCollector:
             *_, (index, stage) = group
             if stage.live is None:
                 continue
-            scenes = self._animation_scenes(_diagram_only(stage))
-            frames = _without_blank_rows([paint(scene, *self._size) for scene in scenes])
-            images = tuple(svg(frame, self._palette) for frame in frames)
+            scenes = self._animation_scenes(_diagram_only_scene(stage))
+            frames = _collapse_blank_rows([paint(scene, *self._size) for scene in scenes])
+            images = tuple(frame_to_svg(frame, self._palette) for frame in frames)
             shots.append(Shot(index, stage.step, images, stage.caption))
         return shots
 
     def _animation_scenes(self, stage: StageScene) -> Iterator[StageScene]:
         live = stage.live
-        length = self._length_us(live) if live is not None else 0
+        length = self._animation_length_us(live) if live is not None else 0
         for number in range(1, FRAMES + 1) if length else (FRAMES,):
             playing = replace(
                 stage.playing,
@@ -128,7 +128,7 @@ class ShotCollector:
             )
             yield replace(stage, playing=playing)
 
-    def _length_us(self, diagram: Diagram) -> int:
+    def _animation_length_us(self, diagram: Diagram) -> int:
         """Return the length of a diagram's animation in microseconds, or 0 if the diagram is
         static.
         """
@@ -146,7 +146,7 @@ class ShotCollector:
         return QUIZ_US
 
 
-def _diagram_only(stage: StageScene) -> StageScene:
+def _diagram_only_scene(stage: StageScene) -> StageScene:
     """Remove the parts of a scene that the handout shows as text."""
     draws_claims = stage.live is not None and stage.live.kind == "bars"
     claims = stage.slide.claims if draws_claims else ()
@@ -155,7 +155,7 @@ def _diagram_only(stage: StageScene) -> StageScene:
     return replace(stage, slide=slide, caption="", results=judgements, next_title="")
 
 
-def _without_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
+def _collapse_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
     """Return copies of the frames with consecutive blank rows collapsed into one.
 
     A row counts as blank only if it is blank in every frame.
@@ -198,7 +198,7 @@ def stage_scene(
     performance: Performance, *, utc_offset_us: int = 0, elapsed_s: int = 0
 ) -> StageScene:
     """Return a snapshot of the performance for rendering."""
-    view, now = performance.displayed
+    view, now = performance.displayed_view_and_time
     scene = Scene(
         view=view,
         now=now,
@@ -263,7 +263,7 @@ def page(report: DeckReport, shots: Sequence[Shot], *, seed: int, with_notes: bo
 """  # verbatim
 
 
-def _heading(slide: Slide) -> str:
+def _slide_heading(slide: Slide) -> str:
     """Return a slide's title, falling back to its first heading and then to its slide number."""
     return slide_title(slide) or f"Slide {slide.number}"
 
@@ -281,7 +281,7 @@ def _contents_html(slides: Sequence[Slide]) -> str:
     for name, group in groupby(entries, lambda entry: entry[0]):
         items = "".join(
             f'<li value="{slide.number}"><a href="#slide-{slide.number}">'
-            f"{escape(_heading(slide))}</a></li>"
+            f"{escape(_slide_heading(slide))}</a></li>"
             for _, slide in group
         )
         heading = f"<h3>{escape(name)}</h3>" if name else ""
@@ -292,7 +292,7 @@ def _contents_html(slides: Sequence[Slide]) -> str:
 
 def _section_html(report: SlideReport, shots: Sequence[Shot], *, with_notes: bool) -> str:
     slide = report.slide
-    anchor, heading = f"slide-{slide.number}", _heading(slide)
+    anchor, heading = f"slide-{slide.number}", _slide_heading(slide)
     part = f'<p class="part">{escape(slide.part)}</p>' if slide.part else ""
     return (
         f'<section id="{anchor}">{part}\n'
@@ -373,20 +373,20 @@ class PageExport:
     def _is_notebook(self) -> bool:
         return self._path is not None and self._path.suffix.lower() == NOTEBOOK
 
-    async def ready(self) -> None:
+    async def wait_for_animations(self) -> None:
         if self.collector is not None:
             self.collector.film, self.collector.flood = await self._films.results()
 
     def save(self, report: DeckReport, *, seed: int, with_notes: bool) -> None:
         if self._is_notebook and self._path is not None:
             content = render_notebook(report, seed=seed, with_notes=with_notes)
-            cli_files.save(self._path, content)
+            cli_files.write_output_file(self._path, content)
             say(f"{self._path}: a Livebook notebook of {len(report.slides)} slides")
         if self.collector is None or self._path is None:
             return
         shots = self.collector.shots()
         content = page(report, shots, seed=seed, with_notes=with_notes)
-        cli_files.save(self._path, content)
+        cli_files.write_output_file(self._path, content)
         counts = f"{len(report.slides)} slides, {len(shots)} diagrams"
         say(f"{self._path}: {counts}, {len(content) / 1e6:.1f} MB")
         if self._films.error_message:

@@ -43,7 +43,7 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
     project = _find_mix_project(block for slide in deck.slides for block in slide.blocks)
     parts = [f"# {deck_title(deck)}"]
     if project is not None:
-        parts.append(_code_cell(_program_source(project)))
+        parts.append(_code_cell(_elixir_modules_source(project)))
     parts.append("## " + (deck.sub_title or "Claims and measurements"))
     parts.append(
         f"Each claim was measured when this notebook was written: {summary_line(report)}, seed {seed}."
@@ -53,7 +53,7 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
     used_scripts: set[Path] = set()
     for slide in report.slides:
         if not _is_generated_title(slide.slide):
-            parts += _slide_parts(slide, used_scripts, with_notes=with_notes)
+            parts += _slide_markdown_parts(slide, used_scripts, with_notes=with_notes)
     if project is not None and (project / "MEASURED.md").exists():
         parts.append(_demote_headings((project / "MEASURED.md").read_text("utf-8")))
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -73,7 +73,7 @@ def _find_mix_project(blocks: Iterable[Block]) -> Path | None:
     return next(projects, None)
 
 
-def _program_source(project: Path) -> str:
+def _elixir_modules_source(project: Path) -> str:
     """Return Elixir code that defines all of a project's modules and collects them in a list.
 
     The notebook uses the list to send the modules' bytecode to other nodes.
@@ -83,7 +83,7 @@ def _program_source(project: Path) -> str:
     return f"modules = [\n{indent(program, '  ')}\n]"  # verbatim
 
 
-def _example_script(block: Block) -> Path:
+def _example_script_path(block: Block) -> Path:
     """Return the path of the example script for an Elixir code excerpt.
 
     The notebook shows this script as a runnable cell below the excerpt.
@@ -110,7 +110,7 @@ def _is_generated_title(slide: Slide) -> bool:
     return slide.centred and slide.line == 1
 
 
-def _slide_parts(
+def _slide_markdown_parts(
     report: SlideReport, used_scripts: set[Path], *, with_notes: bool
 ) -> Iterator[str]:
     slide = with_heading_as_title(report.slide)
@@ -119,12 +119,12 @@ def _slide_parts(
     items: list[str] = []
     for block in slide.blocks:
         if block.kind in ("item", "number"):
-            items.append(_format_item(block))
+            items.append(_format_list_item(block))
             continue
         yield "\n".join(items)
         items = []
         yield _format_block(block)
-        cell = _example_script(block) if block.file and block.language in ELIXIR else None
+        cell = _example_script_path(block) if block.file and block.language in ELIXIR else None
         if cell is not None and cell not in used_scripts and cell.exists():
             used_scripts.add(cell)
             yield _code_cell(cell.read_text("utf-8"))
@@ -152,7 +152,7 @@ def _format_block(block: Block) -> str:
             return "\n".join(lines)
 
 
-def _format_item(block: Block) -> str:
+def _format_list_item(block: Block) -> str:
     mark = f"{block.number}." if block.kind == "number" else "*"
     text = _format_line(join_lines(block.lines), iter(block.links))
     return f"{'  ' * block.depth}{mark} {text}"

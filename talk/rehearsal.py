@@ -51,7 +51,7 @@ this.
 """
 
 
-class TalkTiming(Struct, frozen=True):
+class RehearsalTiming(Struct, frozen=True):
     """The slide and claim timings of one rehearsal."""
 
     slides: dict[str, float] = {}
@@ -63,14 +63,14 @@ class TalkTiming(Struct, frozen=True):
 class TalkTimings(Struct, frozen=True):
     """The timings of all saved rehearsals, oldest first."""
 
-    timings: tuple[TalkTiming, ...] = field(default=(), name="tellings")
+    timings: tuple[RehearsalTiming, ...] = field(default=(), name="tellings")
 
-    def median_seconds(self, name: str) -> float | None:
+    def median_slide_seconds(self, name: str) -> float | None:
         """Return the median seconds spent on a slide, or None if it was never rehearsed."""
         durations = [timing.slides[name] for timing in self.timings if name in timing.slides]
         return median(durations) if durations else None
 
-    def claim_seconds(self, claim: str, limit: int = 5) -> tuple[float, ...]:
+    def recent_claim_durations_s(self, claim: str, limit: int = 5) -> tuple[float, ...]:
         """Return the seconds that a claim took to become true in recent rehearsals, oldest first."""
         durations = [timing.claims[claim] for timing in self.timings if claim in timing.claims]
         return tuple(durations[-limit:])
@@ -114,7 +114,7 @@ def load_timings(deck: Deck) -> TalkTimings:
         raise TimingError(f"{path} is not a valid rehearsal timings file: {error}") from None
 
 
-def save_timing(deck: Deck, timing: TalkTiming) -> Path:
+def save_timing(deck: Deck, timing: RehearsalTiming) -> Path:
     """Atomically add a rehearsal to the timings file, and return its path. Raise `TimingError` on
     failure.
     """
@@ -151,7 +151,7 @@ class Rehearsal:
         exists.
         """
         self.path = path
-        self.timing = TalkTiming()
+        self.timing = RehearsalTiming()
         self._recorder = Recorder(path, deck.title, now, "talk")
         self._slide_names = slide_names(deck.slides)
         self._clock = clock
@@ -177,8 +177,8 @@ class Rehearsal:
     def renewed(self, now: int, label: str) -> None:
         """Record that a new cluster replaced the previous one."""
         self._offset_us = max(0, self._last_us + GAP_US - now) if self._last_us else 0
-        self._write(lambda: self._recorder.renew(now, self._offset_us))
-        self._mark(f"{RENEWED}, {self._offset_us} later: {label}", now)  # verbatim
+        self._write(lambda: self._recorder.switch_cluster(now, self._offset_us))
+        self._write_marker(f"{RENEWED}, {self._offset_us} later: {label}", now)  # verbatim
 
     def folded(self, facts: Sequence[Fact], now: int) -> None:
         self._write(lambda: self._recorder.observe(facts, now))
@@ -189,7 +189,7 @@ class Rehearsal:
         if word == "slide" and rest.isdecimal():
             label = f"{label}: {self._slide_names[int(rest) - 1]}"
             self._slide_started_s = self._clock()
-        self._mark(label, now)
+        self._write_marker(label, now)
 
     def played(self, record: PairRecord) -> None:
         self._pairs[record.name] = record
@@ -200,9 +200,9 @@ class Rehearsal:
         for judgement in outcome.results:
             if judgement.state == "held" and judgement.claim.when == "within":
                 self._claims[judgement.text] = (judgement.at - judgement.since) / 1e6
-        self._mark(LEFT, outcome.left)
+        self._write_marker(LEFT, outcome.left)
 
-    def _mark(self, label: str, now: int) -> None:
+    def _write_marker(self, label: str, now: int) -> None:
         self._write(lambda: self._recorder.note(label, KIND, now))
         self._last_us = max(self._last_us, now + self._offset_us)
 
@@ -225,7 +225,7 @@ class Rehearsal:
     def end(self) -> None:
         """Finish the recording, and save the experiment results next to it."""
         self._write(self._recorder.end)
-        self.timing = TalkTiming(self._slides, self._claims)
+        self.timing = RehearsalTiming(self._slides, self._claims)
         if self._pairs and not self.error_message:
             experiment_results_path(self.path).write_bytes(msgspec.json.encode(self._pairs))
 

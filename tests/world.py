@@ -87,7 +87,7 @@ class World:
 
     def start(self, name: str, seeds: tuple[str, ...] = (), *, wipe: bool = False) -> None:
         if wipe:
-            self._world.wipe(name)
+            self._world.wipe_disk(name)
         self._world.start(name, seeds)
 
     def kill(self, name: str) -> None:
@@ -136,7 +136,7 @@ class World:
     # --- requests --------------------------------------------------------------------------------
 
     def give(self, host: Host, event: Input) -> None:
-        self._world._feed(host, event)
+        self._world._deliver_input(host, event)
 
     def ask(self, name: str, request: Request) -> RequestId:
         """Send a request. Its response is added to `replies`, unless the node exits first."""

@@ -82,16 +82,16 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         urgent["undo"] = 0
     if controls_simulation(scene) and scene.simulated is not None and scene.simulated.paused:
         urgent["freeze"] = 0
-    useful = {a: rank for a, rank in _useful(scene, screen).items() if a not in urgent}
+    useful = {a: rank for a, rank in _ranked_shortcuts(scene, screen).items() if a not in urgent}
     return [
         *available(urgent),
-        *_arrows(scene, screen),
+        *_arrow_key_actions(scene, screen),
         *available(useful),
         *available(_TRAILING, trailing=True),
     ]
 
 
-def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
+def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     if not scene.view.nodes and screen != "compare":
         return []
     rank = 3 if scene.selected and screen not in _VERTICAL else 1
@@ -115,7 +115,7 @@ def _arrows(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     return arrows
 
 
-def _useful(scene: Scene, screen: ScreenName) -> dict[Action, int]:
+def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     """Return the shortcuts that a screen's footer can show, in display order. Each shortcut maps to
     a priority. If the footer is too narrow, the shortcuts with the highest numbers are dropped.
     """
@@ -171,7 +171,7 @@ def fit_actions(
     labels: dict[int, str] = {}
     ranked = sorted(range(len(actions)), key=lambda index: actions[index].rank)
 
-    def place(index: int, label: str) -> None:
+    def set_label_if_fits(index: int, label: str) -> None:
         nonlocal room
         if index in labels:
             cost = len(label) - len(labels[index])
@@ -183,8 +183,8 @@ def fit_actions(
 
     for index in ranked:
         if actions[index].rank < OPTIONAL:
-            place(index, actions[index].labels[-1])
+            set_label_if_fits(index, actions[index].labels[-1])
     for index in ranked:
         if index in labels or actions[index].rank >= OPTIONAL:
-            place(index, actions[index].labels[0])
+            set_label_if_fits(index, actions[index].labels[0])
     return [(actions[index], labels[index]) for index in sorted(labels)]

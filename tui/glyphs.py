@@ -162,7 +162,7 @@ def ascii_only(text: str) -> str:
     return text if text.isascii() else text.translate(_TO_ASCII)
 
 
-def spell_for_glyphs(text: str, glyphs: GlyphSet) -> str:
+def convert_for_glyph_set(text: str, glyphs: GlyphSet) -> str:
     """Convert text for the ASCII glyph set, spelling out fractions. For example, ⅛× becomes 1/8x."""
     if glyphs != "ascii":
         return text
@@ -178,7 +178,7 @@ SETS: Final[dict[GlyphSet, Glyphs]] = {
 }
 
 
-def mark_shape(glyphs: Glyphs, kind: str) -> tuple[str, str]:
+def mark_symbol_and_colour(glyphs: Glyphs, kind: str) -> tuple[str, str]:
     """Return the symbol and the theme colour that represent this kind of event on the timeline."""
     match kind:
         case "fault" | "dead":

@@ -125,7 +125,7 @@ class LineEditor:
         self._offer = completer
 
     def open(self, kind: LineKind, text: str = "") -> None:
-        self._show(TypedLine(kind, text, len(text)))
+        self._set_current_line(TypedLine(kind, text, len(text)))
 
     def key(self, key: str, character: str | None) -> TypedLine | None:
         """Handle a key press. If it submits the line, close the editor and return the line."""
@@ -134,32 +134,34 @@ class LineEditor:
             return None
         if key in ENTERS:
             self.line = None
-            self._remember(line)
+            self._add_to_history(line)
             return line
         if key in ("up", "down"):
-            self._show(browse_history(line, self.history[line.kind], 1 if key == "up" else -1))
+            self._set_current_line(
+                browse_history(line, self.history[line.kind], 1 if key == "up" else -1)
+            )
         elif key in ("tab", "shift+tab"):
             step = 1 if key == "tab" else -1
-            self._show(cycle_completion(line, self._completions(line), step))
+            self._set_current_line(cycle_completion(line, self._completions(line), step))
         elif character is not None and character.isprintable():
-            self._show(insert_text(line, character))
+            self._set_current_line(insert_text(line, character))
         else:
-            self._show(apply_edit_key(line, key))
+            self._set_current_line(apply_edit_key(line, key))
         return None
 
     def paste(self, text: str) -> None:
         if self.line is not None:
-            self._show(insert_text(self.line, text))
+            self._set_current_line(insert_text(self.line, text))
 
     def _completions(self, line: TypedLine) -> tuple[str, ...]:
         return self._offer(line.text) if line.kind == ":" else ()
 
-    def _show(self, line: TypedLine | None) -> None:
+    def _set_current_line(self, line: TypedLine | None) -> None:
         if line is not None and line.completion_index < 0:
             line = replace(line, completions=self._completions(line))
         self.line = line
 
-    def _remember(self, line: TypedLine) -> None:
+    def _add_to_history(self, line: TypedLine) -> None:
         entries = self.history[line.kind]
         if line.text.strip() and entries[-1:] != [line.text]:
             entries.append(line.text)

@@ -26,13 +26,13 @@ class OutcomeCounts(Struct, frozen=True):
     """Number of operations that succeeded, but exceeded the latency limit."""
 
     @property
-    def tried(self) -> int:
+    def attempted_count(self) -> int:
         return self.ok + self.failed + self.maybe + self.late
 
     @property
     def share(self) -> float | None:
         """Fraction of the operations that succeeded in time, or None if there were no operations."""
-        return self.ok / self.tried if self.tried else None
+        return self.ok / self.attempted_count if self.attempted_count else None
 
 
 class Outage(Struct, frozen=True):
@@ -85,10 +85,10 @@ class Availability:
         `waiting_since` is the start time of the oldest operation that is still in progress.
         """
         outcome = self._classify_outcome(op)
-        self.total = _increment(self.total, outcome)
+        self.total = _count_outcome(self.total, outcome)
         index = self._bucket_index(op.invoked)
         if index >= 0:
-            self._buckets[index] = _increment(self._buckets[index], outcome)
+            self._buckets[index] = _count_outcome(self._buckets[index], outcome)
         since = op.invoked if self._waiting_since is None else self._waiting_since
         self._waiting_since = min(since, op.invoked)
         if outcome == "ok":
@@ -138,7 +138,7 @@ def _longer(a: Outage, b: Outage) -> Outage:
     return b if b.us > a.us else a
 
 
-def _increment(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
+def _count_outcome(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:
     if outcome == "ok":  # This is the common case, and `replace` is slower.
         return OutcomeCounts(bucket.began, bucket.ok + 1, bucket.failed, bucket.maybe, bucket.late)
     return replace(bucket, **{outcome: getattr(bucket, outcome) + 1})

@@ -88,7 +88,7 @@ def pair_with_completions(history: list[JepsenOp]) -> list[tuple[JepsenOp, Jepse
     return [(op, ended.get(op.index)) for op in history if op.kind == "invoke"]
 
 
-def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
+def build_jepsen_history(intervals: Iterable[OpInterval]) -> list[JepsenOp]:
     """Build a Jepsen history from operation intervals, using as few processes as possible.
 
     Within one microsecond, invocations are sorted before completions. Adjacent operations therefore
@@ -98,7 +98,7 @@ def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
     free: list[int] = []
     busy: list[tuple[int, int]] = []
     processes = 0
-    for number, span in enumerate(sorted(spans, key=lambda span: span.invoked)):
+    for number, span in enumerate(sorted(intervals, key=lambda span: span.invoked)):
         while busy and busy[0][0] < span.invoked:
             heappush(free, heappop(busy)[1])
         if free:
@@ -119,8 +119,8 @@ def history_of(spans: Iterable[OpInterval]) -> list[JepsenOp]:
     ]
 
 
-def _completion_value(span: OpInterval) -> object:
-    return span.result if span.f == "read" and span.end == "ok" else span.argument
+def _completion_value(interval: OpInterval) -> object:
+    return interval.result if interval.f == "read" and interval.end == "ok" else interval.argument
 
 
 ElleModel = Literal["rw-register", "set-full", "counter"]
@@ -155,7 +155,7 @@ def _to_hashable(value: object) -> object:
     return value
 
 
-def elle_files(history: list[JepsenOp]) -> list[ElleFile]:
+def export_elle_files(history: list[JepsenOp]) -> list[ElleFile]:
     """Convert a history to input files for elle-cli, a consistency checker. The data type of each
     key is inferred from the operations on that key.
     """
@@ -164,20 +164,20 @@ def elle_files(history: list[JepsenOp]) -> list[ElleFile]:
     files: list[ElleFile] = []
     registers = [key for key in keys if functions[key] <= {"write", "read", "delete"}]
     if any("write" in functions[key] for key in registers):
-        files.append(register_export([op for op in history if op.key in set(registers)]))
+        files.append(export_registers([op for op in history if op.key in set(registers)]))
     for key in keys:
         ops = [op for op in history if op.key == key]
         values = [op.value for op in ops if op.f == "read" and op.kind == "ok"]
         if "count" in functions[key]:
-            files.append(counter_export(ops, key))
+            files.append(export_counter(ops, key))
         elif functions[key] & {"add", "remove"} and all(
             v is None or isinstance(v, list) for v in values
         ):
-            files.append(set_export(ops, key))
+            files.append(export_set(ops, key))
     return files
 
 
-def register_export(history: list[JepsenOp]) -> ElleFile:
+def export_registers(history: list[JepsenOp]) -> ElleFile:
     """Export register operations for the `rw-register` model, with one transaction per read or
     write.
     """
@@ -194,10 +194,12 @@ def register_export(history: list[JepsenOp]) -> ElleFile:
     included = [
         op for op in history if op.key not in excluded_keys and op.index not in sibling_reads
     ]
-    return _export("rw-register", "rw-register", history, included, lambda _op: "txn", encode_value)
+    return _build_elle_file(
+        "rw-register", "rw-register", history, included, lambda _op: "txn", encode_value
+    )
 
 
-def set_export(history: list[JepsenOp], key: str) -> ElleFile:
+def export_set(history: list[JepsenOp], key: str) -> ElleFile:
     numbers = _ValueNumbering()
 
     def encode_value(op: JepsenOp) -> object:
@@ -209,7 +211,7 @@ def set_export(history: list[JepsenOp], key: str) -> ElleFile:
 
     has_removals = any(op.f == "remove" for op in history)
     included = [] if has_removals else [op for op in history if op.f in ("add", "read")]
-    return _export(
+    return _build_elle_file(
         f"set-full{_file_name_suffix(key)}",
         "set-full",
         history,
@@ -219,7 +221,7 @@ def set_export(history: list[JepsenOp], key: str) -> ElleFile:
     )
 
 
-def counter_export(history: list[JepsenOp], key: str) -> ElleFile:
+def export_counter(history: list[JepsenOp], key: str) -> ElleFile:
     has_decrements = any(op.f == "count" and cast("int", op.value) < 0 for op in history)
     included = [] if has_decrements else [op for op in history if op.f in ("count", "read")]
 
@@ -229,7 +231,7 @@ def counter_export(history: list[JepsenOp], key: str) -> ElleFile:
         return (op.value or 0) if op.kind == "ok" else NOTHING
 
     name = f"counter{_file_name_suffix(key)}"
-    return _export(
+    return _build_elle_file(
         name,
         "counter",
         history,
@@ -253,7 +255,7 @@ def _find_reads(history: list[JepsenOp], predicate: Callable[[object], bool]) ->
     return frozenset(indexes)
 
 
-def _export(
+def _build_elle_file(
     name: str,
     model: ElleModel,
     history: list[JepsenOp],
@@ -295,7 +297,7 @@ PARSER: Final = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"
 MessageId = tuple[str, int, int]
 
 
-def shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> str:
+def format_shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> str:
     """Return a ShiViz log of the facts. If `messages_only` is true, omit events that are internal
     to a node.
     """
@@ -307,14 +309,14 @@ def shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> str:
     lines = [PARSER, ""]
     clocks: dict[str, dict[str, int]] = {node: {} for node in rows}
     sent: dict[MessageId, dict[str, int]] = {}
-    awaited = {_message_id(fact) for row in rows.values() for fact in row if _is_sent(fact)}
+    awaited = {_message_id(fact) for row in rows.values() for fact in row if _is_send_event(fact)}
     for fact in _in_causal_order(rows, awaited):
         clock = clocks[fact.node]
         if isinstance(fact.payload, MessageReceived):
             for node, count in sent.get(_message_id(fact), {}).items():
                 clock[node] = max(clock.get(node, 0), count)
         clock[fact.node] = clock.get(fact.node, 0) + 1
-        if _is_sent(fact):
+        if _is_send_event(fact):
             sent[_message_id(fact)] = dict(clock)
         lines.append(
             f"{fact.node} {_encode(dict(sorted(clock.items()))).decode()}\n{_describe_event(fact)}"
@@ -322,7 +324,7 @@ def shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _is_sent(fact: Fact) -> bool:
+def _is_send_event(fact: Fact) -> bool:
     return isinstance(fact.payload, MessageSent)
 
 
@@ -350,7 +352,7 @@ def _in_causal_order(
         fact = facts_by_node[node].popleft()
         if not facts_by_node[node]:
             del facts_by_node[node]
-        if _is_sent(fact):
+        if _is_send_event(fact):
             unsent.discard(_message_id(fact))
         yield fact
 

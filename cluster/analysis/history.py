@@ -152,7 +152,7 @@ class OperationLog(Generic[Recorded]):
             if not key_changes:
                 del self.changes[operation.key]
 
-    def writer(self, key: str, value: str) -> Recorded | None:
+    def find_write(self, key: str, value: str) -> Recorded | None:
         """Return the operation that wrote `value` to `key`, or None if there is none."""
         return self._writers.get((key, value))
 
@@ -163,7 +163,7 @@ class OperationLog(Generic[Recorded]):
         Set `deleted` if the read returned a tombstone. A tombstone doesn't identify the delete that
         created it, so every delete of the key so far is included.
         """
-        writers = (self.writer(key, value) for value in values)
+        writers = (self.find_write(key, value) for value in values)
         numbers = [write.number for write in writers if write is not None]
         if deleted:
             numbers += [op.number for op in self.changes.get(key, ()) if op.kind == "delete"]
@@ -215,7 +215,7 @@ class RunHistory(Struct, frozen=True):
     """End time of the run in microseconds, or 0 to use the time of the last operation."""
 
 
-def by_key(operations: Iterable[ClientOperation]) -> dict[str, list[ClientOperation]]:
+def group_by_key(operations: Iterable[ClientOperation]) -> dict[str, list[ClientOperation]]:
     """Group operations by key, with the keys in order of first use."""
     keys: dict[str, list[ClientOperation]] = {}
     for op in operations:

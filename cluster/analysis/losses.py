@@ -101,14 +101,14 @@ class KeyHistory:
         lost = self._resolution.lost(self.acknowledged, horizon)
         return [LostWrite(op, tuple(final_values)) for op in lost]
 
-    def stale(self) -> list[StaleRead]:
+    def find_stale_reads(self) -> list[StaleRead]:
         acknowledged = sorted(self.acknowledged, key=lambda op: op.ended)
         stale_reads: list[StaleRead] = []
         applied = 0
         self._resolution.begin()
         for read in self.reads:
             while applied < len(acknowledged) and acknowledged[applied].ended < read.invoked:
-                self._resolution.acknowledge(acknowledged[applied])
+                self._resolution.record_acknowledged(acknowledged[applied])
                 applied += 1
             missed = self._resolution.missed(self._horizon(read.read_values, read.ended))
             if missed is not None:
@@ -146,7 +146,7 @@ class KeyHistory:
     def _horizon(self, values: Sequence[str], read_at: int) -> int:
         resolution = self._resolution
         deletes = bisect_right(self._deletes_at, read_at)
-        horizon = resolution.absent(deletes, has_value=bool(values))
+        horizon = resolution.horizon_of_deletes(deletes, has_value=bool(values))
         for value in values:
             indexes = self._indexes.get(value)
             if indexes is None:
@@ -176,7 +176,7 @@ class _LastWriteWins:
             self._deletes.append(max(self._deletes[-1], op.applied_by))
         self._latest: ClientOperation | None = None
 
-    def absent(self, deletes: int, *, has_value: bool) -> int:
+    def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:
         return self.nothing if has_value else self._deletes[deletes]
 
     def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
@@ -192,7 +192,7 @@ class _LastWriteWins:
     def begin(self) -> None:
         self._latest = None
 
-    def acknowledge(self, write: ClientOperation) -> None:
+    def record_acknowledged(self, write: ClientOperation) -> None:
         if self._latest is None or write.invoked > self._latest.invoked:
             self._latest = write
 
@@ -228,7 +228,7 @@ class _Siblings:
             self._deletes.append(self._deletes[-1] | self._closures[self._indexes[op.number]])
         self._promised = 0
 
-    def absent(self, deletes: int, *, has_value: bool) -> int:  # noqa: ARG002
+    def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:  # noqa: ARG002
         return self._deletes[deletes]
 
     def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
@@ -252,7 +252,7 @@ class _Siblings:
     def begin(self) -> None:
         self._promised = 0
 
-    def acknowledge(self, write: ClientOperation) -> None:
+    def record_acknowledged(self, write: ClientOperation) -> None:
         if write.kind == "write":
             self._promised |= 1 << self._indexes[write.number]
 
@@ -261,8 +261,8 @@ class _Siblings:
         return self._writes[missing.bit_length() - 1] if missing else None
 
 
-def counts_missing(operations: Iterable[ClientOperation], total: int) -> int:
-    """Return how much of a counter's value has been lost. This is the amount by which `total` falls
+def count_lost_increments(operations: Iterable[ClientOperation], counter_value: int) -> int:
+    """Return how much of a counter's value has been lost. This is the amount by which `counter_value` falls
     short of the lowest value that the operations could have produced.
     """
     minimum = 0
@@ -270,4 +270,4 @@ def counts_missing(operations: Iterable[ClientOperation], total: int) -> int:
         if op.kind == "count" and op.possible:
             amount = int(op.value)
             minimum += amount if op.outcome == "ok" else min(0, amount)
-    return max(0, minimum - total)
+    return max(0, minimum - counter_value)

@@ -85,16 +85,16 @@ def with_fact(spans: Spans, fact: Fact, resumed_term: int | None) -> Spans:
             return spans
 
 
-def open_span(spans: Spans, node: NodeId) -> MasterSpan | None:
+def find_open_span(spans: Spans, node: NodeId) -> MasterSpan | None:
     return next((span for span in reversed(spans) if span.node == node and not span.ended), None)
 
 
 def _begin_span(spans: Spans, node: NodeId, term: int, at: int) -> Spans:
-    return spans if open_span(spans, node) else (*spans, MasterSpan(node, term, at))
+    return spans if find_open_span(spans, node) else (*spans, MasterSpan(node, term, at))
 
 
 def _end_span(spans: Spans, node: NodeId, at: int) -> Spans:
-    span = open_span(spans, node)
+    span = find_open_span(spans, node)
     if span is None:
         return spans
     closed = replace(span, ended=max(at, span.began))
@@ -126,14 +126,14 @@ class MasterHistory:
         subject = payload.subject if isinstance(payload, ProcessObserved) else fact.node
         resumes_in = self._paused.pop(subject, None)
         if isinstance(payload, ProcessObserved) and payload.state == "paused":
-            span = open_span(self.spans, subject)
+            span = find_open_span(self.spans, subject)
             term = span.term if span is not None else resumes_in
             if term is not None:
                 self._paused[subject] = term
         self.spans = with_fact(self.spans, fact, 0 if subject == self._fixed else resumes_in)
 
 
-def spans_within(spans: Spans, since: int, until: int) -> Spans:
+def clip_spans(spans: Spans, since: int, until: int) -> Spans:
     """Clip the periods in which nodes were master to the interval from `since` to `until`.
 
     Times are shifted so that `since` becomes 1. Time 0 is avoided because it marks a period that

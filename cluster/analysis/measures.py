@@ -10,13 +10,13 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from cluster.analysis.availability import NO_OUTAGE, Availability, Outage, OutcomeCounts
-from cluster.analysis.history import HISTORY_CHECK, NEVER, RunHistory, by_key
+from cluster.analysis.history import HISTORY_CHECK, NEVER, RunHistory, group_by_key
 from cluster.analysis.losses import (
     KeyHistory,
     LostWrite,
     StaleRead,
     UnexplainedValue,
-    counts_missing,
+    count_lost_increments,
 )
 from cluster.analysis.masters import dual_master_us, shared_terms
 from cluster.values.members import NodeId
@@ -40,11 +40,11 @@ class KeyMoves(Struct, frozen=True):
     """Number of replicas that moved to a node that was already a member."""
 
     @property
-    def keys_share(self) -> float:
+    def moved_keys_fraction(self) -> float:
         return self.keys_moved / self.keys if self.keys else 0.0
 
     @property
-    def replicas_share(self) -> float:
+    def moved_replicas_fraction(self) -> float:
         return self.replicas_moved / self.replicas if self.replicas else 0.0
 
 
@@ -69,7 +69,7 @@ def count_moves(
     return KeyMoves(keys, replicas, keys_moved, replicas_moved, avoidable_moves)
 
 
-class Measures(Struct, frozen=True):
+class RunMetrics(Struct, frozen=True):
     """The metrics of one run. Counts are exact, but each list of examples is limited to
     `HistoryCheckConfig.examples_max` entries.
     """
@@ -109,9 +109,9 @@ class Measures(Struct, frozen=True):
         return self.total.share
 
 
-def measure(
+def compute_run_metrics(
     history: RunHistory, bucket_us: int = HISTORY_CHECK.bucket_us, within_us: int = 0
-) -> Measures:
+) -> RunMetrics:
     """Compute the metrics of a run from its history. `Availability` describes `bucket_us` and
     `within_us`.
     """
@@ -129,7 +129,7 @@ def measure(
         availability.add(op, waiting[0].invoked if waiting else None)
     outage = availability.longest_outage(max(until, last))
     writes = _check_writes(history)
-    return Measures(
+    return RunMetrics(
         began=began,
         until=until,
         total=availability.total,
@@ -151,7 +151,7 @@ def measure(
     )
 
 
-class _WriteChecks(Struct):
+class _WriteCheckResults(Struct):
     lost: list[LostWrite] = []
     stale: list[StaleRead] = []
     unexplained: list[UnexplainedValue] = []
@@ -161,12 +161,12 @@ class _WriteChecks(Struct):
     counts_missing: int = 0
 
 
-def _check_writes(history: RunHistory) -> _WriteChecks:
-    checks = _WriteChecks()
-    for key, operations in by_key(history.operations).items():
+def _check_writes(history: RunHistory) -> _WriteCheckResults:
+    checks = _WriteCheckResults()
+    for key, operations in group_by_key(history.operations).items():
         if any(op.kind not in ("write", "read", "delete") for op in operations):
             if key in history.totals:
-                checks.counts_missing += counts_missing(operations, history.totals[key])
+                checks.counts_missing += count_lost_increments(operations, history.totals[key])
             continue
         key_history = KeyHistory(operations, siblings=history.siblings, complete=history.complete)
         final = history.final.get(key)
@@ -176,6 +176,6 @@ def _check_writes(history: RunHistory) -> _WriteChecks:
             checks.unread += len(key_history.acknowledged)
         else:
             checks.lost += key_history.lost(final)
-        checks.stale += key_history.stale()
+        checks.stale += key_history.find_stale_reads()
         checks.unexplained += key_history.unexplained_values(final)
     return checks

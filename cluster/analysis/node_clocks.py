@@ -36,7 +36,7 @@ instead of to load.
 """
 
 
-class _Clock(Struct):
+class _ClockOffsetEstimate(Struct):
     ahead_us: int
     """Offset that is currently subtracted from the node's times, in microseconds."""
     largest_us: int
@@ -51,9 +51,9 @@ class NodeClocks:
     """
 
     def __init__(self) -> None:
-        self._clocks: dict[NodeId, _Clock] = {}
+        self._clocks: dict[NodeId, _ClockOffsetEstimate] = {}
 
-    def measure(self, node: NodeId, at: int, received_at: int) -> int | None:
+    def update_offset(self, node: NodeId, at: int, received_at: int) -> int | None:
         """Record that a fact with the timestamp `at` arrived from `node` at the local time `received_at`.
 
         If the estimate of the node's clock offset changes, return the new offset in microseconds,
@@ -62,8 +62,8 @@ class NodeClocks:
         ahead = at - received_at
         clock = self._clocks.get(node)
         if clock is None:
-            clock = self._clocks[node] = _Clock(
-                significant_offset(at, received_at), ahead, received_at
+            clock = self._clocks[node] = _ClockOffsetEstimate(
+                significant_offset_us(at, received_at), ahead, received_at
             )
             return clock.ahead_us or None
         clock.largest_us = max(clock.largest_us, ahead)
@@ -72,7 +72,7 @@ class NodeClocks:
         if ahead <= clock.ahead_us + OFFSET_MIN_US and received_at < clock.since + MEASURED_US:
             return None
         offset, clock.largest_us, clock.since = (
-            significant_offset(clock.largest_us, 0),
+            significant_offset_us(clock.largest_us, 0),
             ahead,
             received_at,
         )
@@ -81,12 +81,12 @@ class NodeClocks:
         clock.ahead_us = offset
         return offset
 
-    def ahead_us(self, node: NodeId) -> int:
+    def clock_ahead_us(self, node: NodeId) -> int:
         clock = self._clocks.get(node)
         return clock.ahead_us if clock is not None else 0
 
 
-def significant_offset(at: int, received_at: int) -> int:
+def significant_offset_us(at: int, received_at: int) -> int:
     """Return the clock offset `at - heard` in microseconds, or 0 if it is too small to correct."""
     return at - received_at if abs(at - received_at) > OFFSET_MIN_US else 0
 
@@ -113,33 +113,33 @@ def _shift_times(payload: Payload, ahead_us: int) -> Payload:
     and isn't changed.
     """
 
-    def shift(at: int) -> int:
+    def to_local_us(at: int) -> int:
         return at - ahead_us if at else 0
 
     match payload:
         case SnapshotTaken():
             return replace(
                 payload,
-                started_at=shift(payload.started_at),
+                started_at=to_local_us(payload.started_at),
                 members=tuple(
-                    replace(m, since=shift(m.since), last_contact=shift(m.last_contact))
+                    replace(m, since=to_local_us(m.since), last_contact=to_local_us(m.last_contact))
                     for m in payload.members
                 ),
-                hints=tuple(replace(h, oldest_at=shift(h.oldest_at)) for h in payload.hints),
-                trees=tuple(replace(t, at=shift(t.at)) for t in payload.trees),
-                rooms=tuple(replace(r, since=shift(r.since)) for r in payload.rooms),
-                other_secrets={peer: shift(at) for peer, at in payload.other_secrets.items()},
+                hints=tuple(replace(h, oldest_at=to_local_us(h.oldest_at)) for h in payload.hints),
+                trees=tuple(replace(t, at=to_local_us(t.at)) for t in payload.trees),
+                rooms=tuple(replace(r, since=to_local_us(r.since)) for r in payload.rooms),
+                other_secrets={peer: to_local_us(at) for peer, at in payload.other_secrets.items()},
             )
         case PulseReported():
             return replace(
                 payload,
-                hints=tuple(replace(h, oldest_at=shift(h.oldest_at)) for h in payload.hints),
-                last_contact={name: shift(at) for name, at in payload.last_contact.items()},
-                trees=tuple(replace(t, at=shift(t.at)) for t in payload.trees),
+                hints=tuple(replace(h, oldest_at=to_local_us(h.oldest_at)) for h in payload.hints),
+                last_contact={name: to_local_us(at) for name, at in payload.last_contact.items()},
+                trees=tuple(replace(t, at=to_local_us(t.at)) for t in payload.trees),
             )
         case SuspicionRaised() | SuspicionConfirmed():
-            return replace(payload, deadline=shift(payload.deadline))
+            return replace(payload, deadline=to_local_us(payload.deadline))
         case HintsExpired():
-            return replace(payload, oldest_at=shift(payload.oldest_at))
+            return replace(payload, oldest_at=to_local_us(payload.oldest_at))
         case _:
             return payload

@@ -60,7 +60,7 @@ class NodeTotals(Struct):
             return  # These are the most frequent facts, so skip the comparisons below.
         match payload:
             case PulseReported() as pulse:
-                self._add_report(pulse)
+                self._add_metrics_report(pulse)
             case MemberChanged(claim=claim):
                 self.state_changes[claim.state.word] += 1
             case SuspicionRaised():
@@ -78,7 +78,7 @@ class NodeTotals(Struct):
             case _:
                 pass
 
-    def _add_report(self, pulse: PulseReported) -> None:
+    def _add_metrics_report(self, pulse: PulseReported) -> None:
         self.pulse = pulse
         rates = pulse.rates
         self.operations.update(put=rates.puts, get=rates.gets)

@@ -79,13 +79,13 @@ class Tokens:
         self._reload()
         self._authorize(request, right)
 
-    def guard(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
+    def guard_stream(self, feed: Feed, request: HttpRequest, right: Right) -> Feed:
         """Wrap a WebSocket stream with a continuous authorization check. The stream ends as soon as
         the request's token no longer grants the scope `right`.
         """
 
-        async def guarded(send: Send) -> None:
-            if not self._allows(request, right):
+        async def stream_while_authorized(send: Send) -> None:
+            if not self._has_scope(request, right):
                 return
             task = asyncio.ensure_future(feed(send))
             self._feeds[task] = request, right
@@ -103,7 +103,7 @@ class Tokens:
                     self._recheck.cancel()
                     self._recheck = None
 
-        return guarded
+        return stream_while_authorized
 
     def _schedule_recheck(self) -> None:
         self._recheck = asyncio.get_running_loop().call_later(RECHECK_S, self._on_recheck)
@@ -116,7 +116,7 @@ class Tokens:
         """Reload the token file if it has changed, and close the streams whose tokens are no longer
         valid.
         """
-        changed = self._file.changed()
+        changed = self._file.poll_for_change()
         if not changed and not self._unreadable:
             return
         try:
@@ -128,10 +128,10 @@ class Tokens:
             return
         self._unreadable = False
         for task, (request, right) in self._feeds.items():
-            if not self._allows(request, right):
+            if not self._has_scope(request, right):
                 task.cancel()
 
-    def _allows(self, request: HttpRequest, right: Right) -> bool:
+    def _has_scope(self, request: HttpRequest, right: Right) -> bool:
         try:
             self._authorize(request, right)
         except HttpError:

@@ -85,7 +85,7 @@ class Certificate:
         """Reload the certificate if its files have changed. Return a warning for the operator, or
         an empty string if there is none.
         """
-        changed = [file.changed() for file in self._files]
+        changed = [file.poll_for_change() for file in self._files]
         if any(changed) or self._failures:
             try:
                 self._load(password="")  # A prompt would block the running node.

@@ -47,7 +47,7 @@ Call = PutRequest | DeleteRequest | GetRequest | UpdateRequest
 Answer = WriteResponse | ReadResponse | Refusal | RoomResponse
 
 if TYPE_CHECKING:
-    from cluster.encryption import Keyring, LinkSeal
+    from cluster.encryption import Keyring, StreamCipher
 
 
 class _Connection(asyncio.Protocol):
@@ -60,7 +60,7 @@ class _Connection(asyncio.Protocol):
         """
         self._cluster = cluster
         self._keyring = ring
-        self._seal: LinkSeal | None = None
+        self._seal: StreamCipher | None = None
         self._compound = False
         """Whether the node has announced that it accepts `Compound` messages."""
         self.open: dict[int, asyncio.Future[Answer | None]] = {}
@@ -98,7 +98,7 @@ class _Connection(asyncio.Protocol):
     def _flush(self) -> None:
         if self._transport is not None and not self.closed:
             calls = encode_calls(self._cluster, self._outbox, compound=self._compound)
-            self._transport.write(calls if self._seal is None else self._seal.seal(calls))
+            self._transport.write(calls if self._seal is None else self._seal.encrypt(calls))
             self._deadlines.append((self._loop.time() + self._timeout_s, self._last_number))
             if self._timer is None:
                 self._timer = self._loop.call_later(self._timeout_s, self._expire_calls)
@@ -127,14 +127,14 @@ class _Connection(asyncio.Protocol):
         else:
             self._seal = self._keyring.link(self._transport.write, dialled=True)
             self._seal.begin()
-            if self._seal.ready:
+            if self._seal.can_send:
                 self.greeted.set_result(None)
 
     def data_received(self, data: bytes) -> None:
         try:
             if self._seal is not None:
                 data = self._seal.open(data)
-                if self._seal.ready and not self.greeted.done():
+                if self._seal.can_send and not self.greeted.done():
                     self.greeted.set_result(None)
             for frame in self._deframer.feed(data):
                 body = decode(frame).body
@@ -213,7 +213,7 @@ class PeerClient:
     async def get(self, key: bytes, *, r: int = 0, pr: int = 0) -> ReadResponse | Refusal:
         return _expect_read(await self.call(GetRequest(key, r, pr)))
 
-    async def room(self, request: RoomRequest) -> RoomResponse | Refusal:
+    async def send_room_request(self, request: RoomRequest) -> RoomResponse | Refusal:
         """Send a request to a room. The connected node forwards it to the node on which the room
         runs.
         """

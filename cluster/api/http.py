@@ -17,7 +17,7 @@ import msgspec
 from msgspec import Struct, field
 
 from cluster.analysis.totals import NodeTotals
-from cluster.api.preconditions import CONDITION_HEADERS, Conditions, parse_conditions
+from cluster.api.preconditions import CONDITION_HEADERS, RequestPreconditions, parse_conditions
 from cluster.config import Config
 from cluster.effects import Response
 from cluster.facts import Fact
@@ -84,7 +84,7 @@ class HttpRequest(Struct, frozen=True):
                 )
         return dict(pairs)
 
-    def conditions(self) -> Conditions | None:
+    def conditions(self) -> RequestPreconditions | None:
         """Parse the conditional headers, such as `If-Match`. Return None if the request has none."""
         if CONDITION_HEADERS.isdisjoint(self.headers):
             return None
@@ -265,20 +265,20 @@ class ApiContext:
         self.node = node
         self._parts: dict[object, Any] = {}
 
-    def shared(self, kind: Callable[[ServedNode], _Part]) -> _Part:
+    def get_shared_instance(self, factory: Callable[[ServedNode], _Part]) -> _Part:
         """Return an object that all request handlers of this API share. There is one such object
-        for each class `kind`, and it is created as `kind(node)` on first use.
+        for each class `factory`, and it is created as `factory(node)` on first use.
         """
-        if kind not in self._parts:
-            self._parts[kind] = kind(self.node)
-        return self._parts[kind]
+        if factory not in self._parts:
+            self._parts[factory] = factory(self.node)
+        return self._parts[factory]
 
 
 Handler = Callable[[ApiContext, Any, HttpRequest], Awaitable[HttpResponse]]
 """A request handler. Its second argument is the path parameter, as parsed by `Route.argument`."""
 
 
-def not_modified(response: HttpResponse) -> HttpResponse:
+def not_modified_response(response: HttpResponse) -> HttpResponse:
     """Return a 304 Not Modified response with the headers of the given response."""
     return HttpResponse(304, b"", response.content_type, response.headers)
 
@@ -291,7 +291,7 @@ def reject_partial_content(request: HttpRequest) -> None:
         raise HttpError(400, "bad header", "Content-Range is not supported. Send the whole body.")
 
 
-def check_content(request: HttpRequest) -> None:
+def reject_partial_or_compressed(request: HttpRequest) -> None:
     """Raise HttpError if the request body is partial or compressed. Routes that parse the body call
     this function.
     """
@@ -301,14 +301,14 @@ def check_content(request: HttpRequest) -> None:
         raise HttpError(415, "bad header", detail, {"Accept-Encoding": "identity"})
 
 
-async def serve_untagged(
+async def serve_without_etag(
     handler: Handler, api: ApiContext, argument: Any, request: HttpRequest
 ) -> HttpResponse:
     """Serve a request for a resource that has no ETag. The handler is called only if the request's
     conditional headers, such as `If-Match`, are satisfied.
     """
     if request.method in ("POST", "PUT"):
-        check_content(request)
+        reject_partial_or_compressed(request)
     conditions = request.conditions()
     if conditions is None:
         return await handler(api, argument, request)
@@ -337,10 +337,10 @@ async def serve_untagged(
         return response
     if no_match:
         raise failed
-    return not_modified(response) if only_if_absent else response
+    return not_modified_response(response) if only_if_absent else response
 
 
-def _raw_argument(_node: ServedNode, escaped: str) -> str:
+def _raw_path_parameter(_node: ServedNode, escaped: str) -> str:
     return escaped
 
 
@@ -356,7 +356,7 @@ class Route(Struct, frozen=True):
     """Message for a request with an unsupported method. If empty, the message is the first method
     and the path.
     """
-    argument: Callable[[ServedNode, str], Any] = _raw_argument
+    argument: Callable[[ServedNode, str], Any] = _raw_path_parameter
     """Function that parses the percent-encoded path parameter. It raises HttpError if the value is
     invalid.
     """
@@ -376,7 +376,7 @@ class Route(Struct, frozen=True):
             usage = self.usage or f"{next(iter(self.methods))} {self.path}"
             allow = {"Allow": ", ".join(self.methods).replace("GET", "GET, HEAD")}
             raise HttpError(405, "method not allowed", usage, allow)
-        return handler if self.tagged else partial(serve_untagged, handler)
+        return handler if self.tagged else partial(serve_without_etag, handler)
 
     def split_path(self) -> tuple[str, str] | None:
         """Return the parts of the path before and after its parameter, or None if it has no

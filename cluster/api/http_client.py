@@ -119,10 +119,10 @@ class NodeRequests:
         raise NotImplementedError
 
     async def snapshot(self) -> tuple[Fact, SnapshotTaken]:
-        from cluster.facts import SnapshotTaken, read_fact
+        from cluster.facts import SnapshotTaken, decode_fact
 
         reply = _require_ok(await self.send("GET", "/snapshot", headers={"Accept": MESSAGE_PACK}))
-        fact = read_fact(reply.body)
+        fact = decode_fact(reply.body)
         if not isinstance(fact.payload, SnapshotTaken):
             raise HttpApiError(
                 502, f"{self._address} is not the HTTP address of a masterless node."
@@ -149,11 +149,13 @@ class NodeRequests:
         """
         await self._post_json("/command", {"command": "forget", "nodes": nodes})
 
-    async def transfer(self, partition: int, do: str) -> None:
-        """Cancel or resume the transfer of one partition to this node. `do` is "cancel" or
+    async def transfer(self, partition: int, action: str) -> None:
+        """Cancel or resume the transfer of one partition to this node. `action` is "cancel" or
         "resume".
         """
-        await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
+        await self._post_json(
+            "/command", {"command": "transfer", "partition": partition, "do": action}
+        )
 
     async def fault(self, kind: str, **fields: object) -> tuple[str, ...]:
         """Inject or heal a fault in the node's transport, and return the active faults."""
@@ -164,10 +166,10 @@ class NodeRequests:
         headers = {"Content-Type": "application/octet-stream"}
         if context:
             headers["X-Masterless-Context"] = context
-        return await self.send("PUT", key_path(key) + query, body=value, headers=headers)
+        return await self.send("PUT", key_url_path(key) + query, body=value, headers=headers)
 
     async def get(self, key: str, *, query: str = "") -> HttpReply:
-        return await self.send("GET", key_path(key) + query)
+        return await self.send("GET", key_url_path(key) + query)
 
     async def _post_json(self, path: str, body: dict[str, object]) -> HttpReply:
         import msgspec
@@ -222,7 +224,7 @@ class HttpApiClient(NodeRequests):
         try:
             return await self._transport.send(self._address, request, once=False)
         except TransportError as error:
-            raise _no_response(self._address, error.cause) from None
+            raise _no_response_error(self._address, error.cause) from None
 
     async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
         """Yield batches of the node's events as they occur. To resume a stream, pass the (epoch,
@@ -230,7 +232,7 @@ class HttpApiClient(NodeRequests):
         """
         from cluster.client.async_transport import FAILURES
         from cluster.client.transport import ANSWER_BYTES_MAX
-        from cluster.facts import read_facts
+        from cluster.facts import decode_facts
 
         query = "" if since is None else f"?since={since[0]}.{since[1]}"
         try:
@@ -239,9 +241,9 @@ class HttpApiClient(NodeRequests):
             ) as socket:
                 async for message in socket:
                     if isinstance(message.data, bytes):
-                        yield read_facts(message.data)
+                        yield decode_facts(message.data)
         except FAILURES as error:
-            raise _no_response(self._address, error) from None
+            raise _no_response_error(self._address, error) from None
 
 
 LOCAL_TIMEOUT_S: Final = 3.0
@@ -272,17 +274,17 @@ class LocalApiClient(NodeRequests):
         try:
             return await asyncio.wrap_future(thread.submit(transport.send, self._address, request))
         except TransportError as error:
-            raise _no_response(self._address, error.cause) from None
+            raise _no_response_error(self._address, error.cause) from None
         finally:
             transport.close()
             thread.shutdown(wait=False)
 
 
-def _no_response(address: Address, cause: BaseException) -> HttpApiError:
+def _no_response_error(address: Address, cause: BaseException) -> HttpApiError:
     return HttpApiError(0, f"No response from {address}: {cause}.")
 
 
-def key_path(key: str) -> str:
+def key_url_path(key: str) -> str:
     from urllib.parse import quote
 
     return "/kv/" + quote(key, safe="")

@@ -26,7 +26,7 @@ class EntityTags(Struct, frozen=True):
     weak: tuple[str, ...] = ()
 
 
-class Conditions(Struct, frozen=True):
+class RequestPreconditions(Struct, frozen=True):
     """The conditions of one request. A header that is missing is None."""
 
     if_match: EntityTags | None = None
@@ -37,21 +37,21 @@ class Conditions(Struct, frozen=True):
     """
 
 
-def parse_conditions(headers: dict[str, str]) -> Conditions:
+def parse_conditions(headers: dict[str, str]) -> RequestPreconditions:
     """Parse the conditional headers of a request. Raise ValueError if one is malformed."""
-    if_match = _parse_tags(headers.get("if-match"), "If-Match")
-    if_none_match = _parse_tags(headers.get("if-none-match"), "If-None-Match")
+    if_match = _parse_etags(headers.get("if-match"), "If-Match")
+    if_none_match = _parse_etags(headers.get("if-none-match"), "If-None-Match")
     dated = if_match is None and parsedate(headers.get("if-unmodified-since", "")) is not None
-    return Conditions(if_match, if_none_match, dated)
+    return RequestPreconditions(if_match, if_none_match, dated)
 
 
-def _parse_tags(value: str | None, name: str) -> EntityTags | None:
+def _parse_etags(value: str | None, header_name: str) -> EntityTags | None:
     if value is None:
         return None
     if value.strip() == "*":
         return EntityTags(wildcard=True)
     if not _TAG_LIST.fullmatch(value):
-        raise ValueError(f"{name} must be * or a list of ETags, each in double quotes")
+        raise ValueError(f"{header_name} must be * or a list of ETags, each in double quotes")
     tags = _TAG.findall(value)
     return EntityTags(
         strong=tuple(tag for weak, tag in tags if not weak),

@@ -86,13 +86,13 @@ _commands: msgspec.json.Decoder[_Command] = msgspec.json.Decoder(_Command)
 _faults = msgspec.json.Decoder(_Fault)
 
 
-async def snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Return a snapshot of the node's complete state."""
     request.parameters()
     return _facts_response(request, await request_node(api.node, SnapshotQuery(), Fact))
 
 
-async def record(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_recent_facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Return the recent events (facts) that the node keeps for investigating incidents, oldest
     first.
     """
@@ -190,7 +190,7 @@ wakes up the reader.
 _encode = msgspec.msgpack.Encoder().encode
 
 
-class FactFeeds:
+class FactWebSockets:
     """The WebSockets that stream one node's facts to observers.
 
     Each binary message is a MessagePack array of the facts since the previous message, and at most
@@ -204,7 +204,7 @@ class FactFeeds:
         self._count = 0
 
     def connect(self, request: HttpRequest) -> Upgrade:
-        since = _parse_since(request.parameters("since").get("since", ""))
+        since = _parse_since_cursor(request.parameters("since").get("since", ""))
         if self._count >= OBSERVERS_MAX:
             raise HttpError(
                 503,
@@ -212,32 +212,32 @@ class FactFeeds:
                 f"the node already has the maximum of {OBSERVERS_MAX} observers",
             )
 
-        def feed(send: Send) -> Awaitable[None]:
-            return self._feed(send, since)
+        def start_stream(send: Send) -> Awaitable[None]:
+            return self._stream_to_observer(send, since)
 
-        return Upgrade(feed)
+        return Upgrade(start_stream)
 
-    async def _feed(self, send: Send, since: tuple[int, int] | None) -> None:
+    async def _stream_to_observer(self, send: Send, since: tuple[int, int] | None) -> None:
         if self._count >= OBSERVERS_MAX:
             # Concurrent connections reached the limit. A retry gets the error from `connect`.
             return
         self._count += 1
         try:
             facts = self._node.observe(since)
-            while await _send_next(send, facts):  # noqa: ASYNC110 - `_send_next` waits for facts
+            while await _send_next_batch(send, facts):  # noqa: ASYNC110 - `_send_next_batch` waits for facts
                 await asyncio.sleep(GATHER_S)
         finally:
             self._count -= 1
 
 
-async def _send_next(send: Send, facts: FactReader) -> bool:
+async def _send_next_batch(send: Send, facts: FactReader) -> bool:
     batch = await facts.read(FACTS_PER_MESSAGE_MAX)
     if batch:
         await send(_encode(batch))
     return bool(batch)
 
 
-def _parse_since(text: str) -> tuple[int, int] | None:
+def _parse_since_cursor(text: str) -> tuple[int, int] | None:
     if not text:
         return None
     epoch, dot, seq = text.partition(".")
@@ -251,13 +251,13 @@ def _parse_since(text: str) -> tuple[int, int] | None:
 
 
 async def facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
-    """Switch the connection to a WebSocket that streams the node's events (see `FactFeeds`)."""
-    raise api.shared(FactFeeds).connect(request)
+    """Switch the connection to a WebSocket that streams the node's events (see `FactWebSockets`)."""
+    raise api.get_shared_instance(FactWebSockets).connect(request)
 
 
 ROUTES: Final = (
-    Route("/snapshot", {"GET": snapshot}),
-    Route("/record", {"GET": record}),
+    Route("/snapshot", {"GET": get_snapshot}),
+    Route("/record", {"GET": get_recent_facts}),
     Route("/facts", {"GET": facts}),
     Route("/command", {"POST": command}, right="hurt"),
     Route("/fault", {"POST": fault}, right="hurt"),

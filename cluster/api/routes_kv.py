@@ -40,15 +40,15 @@ from cluster.api.http import (
     HttpResponse,
     Route,
     ServedNode,
-    check_content,
     json_response,
-    not_modified,
+    not_modified_response,
     percent_decode,
     reject_partial_content,
+    reject_partial_or_compressed,
     request_node,
-    serve_untagged,
+    serve_without_etag,
 )
-from cluster.api.preconditions import CONDITION_HEADERS, Conditions
+from cluster.api.preconditions import CONDITION_HEADERS, RequestPreconditions
 from cluster.api.write_ids import parse_write_id
 from cluster.messages import (
     DeleteRequest,
@@ -76,7 +76,7 @@ from cluster.values.versions import (
     SiblingShown,
     Versions,
     live_siblings,
-    replica_of,
+    node_of_actor,
 )
 
 
@@ -122,16 +122,16 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
     response = await request_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
-        describe_copy(response.replicas[0], response.primaries > 0, response.versions)
+        describe_replica(response.replicas[0], response.primaries > 0, response.versions)
     )
 
 
-def describe_copy(node: NodeId, owner: bool, versions: Versions) -> CopyShown:
+def describe_replica(node: NodeId, is_owner: bool, versions: Versions) -> CopyShown:
     """Describe the versions of a key that one node stores. The result is the response body for a
     read with `?here=1`.
     """
     return CopyShown(
-        node, owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
+        node, is_owner, versions.context, tuple(map(_describe_sibling, versions.siblings))
     )
 
 
@@ -153,7 +153,7 @@ def _describe_sibling(sibling: Sibling) -> SiblingShown:
         kind = type_name(state)
         text = str(plain(state))[:SHOWN_BYTES_MAX]
     return SiblingShown(
-        sibling.actor, sibling.counter, replica_of(sibling.actor), sibling.written_at, kind,
+        sibling.actor, sibling.counter, node_of_actor(sibling.actor), sibling.written_at, kind,
         sibling.content_type, len(value or b""), text, room,
     )  # fmt: skip
 
@@ -188,7 +188,7 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     must be owners. `?here=1` returns only this node's replica.
     """
     if "here" in request.query:
-        return await serve_untagged(_read_here, api, key, request)
+        return await serve_without_etag(_handle_local_read, api, key, request)
     quorum = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
     get = GetRequest(key, quorum["r"], quorum["pr"], trace=_parse_trace_header(request))
@@ -196,18 +196,18 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     response = _value_response(result)
     if conditions is None or response.status != 200:
         return response
-    condition = _precondition(conditions)
+    condition = _to_precondition(conditions)
     if not is_satisfied(Precondition(one_of=condition.one_of), result.versions):
         detail = "If-Match failed, because the key has another ETag"
         raise HttpError(412, "changed", detail, {"ETag": response.headers["ETag"]})
-    return response if is_satisfied(condition, result.versions) else not_modified(response)
+    return response if is_satisfied(condition, result.versions) else not_modified_response(response)
 
 
 def _parse_trace_header(request: HttpRequest) -> bool | None:
     return {"1": True, "0": False}.get(request.headers.get(TRACE.lower(), ""))
 
 
-async def _read_here(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+async def _handle_local_read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     return await read_copy(api.node, key, request)
 
 
@@ -217,21 +217,21 @@ async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespon
     """
     quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     reject_partial_content(request)
-    media = request.headers.get("content-type", RAW) + _coding_parameter(request)
+    media = request.headers.get("content-type", RAW) + _content_coding_parameter(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
         detail = f"Content-Type must be a media type of at most {_MEDIA_TYPE_CHARS_MAX} characters"
         raise HttpError(400, "bad header", detail)
-    condition = _write_condition(api.node, request)
+    condition = _parse_write_precondition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     trace = _parse_trace_header(request)
     write_id = parse_write_id(request, request.body, media, context)
     put = PutRequest(
         key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace, write_id=write_id
     )
-    return _write_response(await _submit(api.node, put, condition))
+    return _write_response(await _submit_write(api.node, put, condition))
 
 
-def _coding_parameter(request: HttpRequest) -> str:
+def _content_coding_parameter(request: HttpRequest) -> str:
     """Return the request's `Content-Encoding` as a media type parameter, such as ";
     content-coding=gzip". Return an empty string if the body isn't encoded.
     """
@@ -248,16 +248,16 @@ def _coding_parameter(request: HttpRequest) -> str:
     return parameter
 
 
-async def delete(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+async def delete_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Delete a key. Only the versions that the client has seen are deleted, as given by the causal
     context in the request. Without a context, nothing is deleted.
     """
     quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
-    condition = _write_condition(api.node, request)
+    condition = _parse_write_precondition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     write_id = parse_write_id(request, context)
     tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"], write_id=write_id)
-    return _write_response(await _submit(api.node, tombstone, condition), deleted=True)
+    return _write_response(await _submit_write(api.node, tombstone, condition), deleted=True)
 
 
 async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
@@ -265,31 +265,31 @@ async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespo
     `?type=` specifies the type.
     """
     parameters = request.parameters("type", "w", "pw")
-    check_content(request)
+    reject_partial_or_compressed(request)
     change = parse_update(parameters.pop("type", ""), request.body)
     quorum = _parse_quorums(parameters, "w", "pw")
-    condition = _write_condition(api.node, request)
+    condition = _parse_write_precondition(api.node, request)
     write_id = parse_write_id(request, change)
     typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"], write_id=write_id)
-    return _write_response(await _submit(api.node, typed_change, condition))
+    return _write_response(await _submit_write(api.node, typed_change, condition))
 
 
-def _write_condition(node: ServedNode, request: HttpRequest) -> Precondition | None:
+def _parse_write_precondition(node: ServedNode, request: HttpRequest) -> Precondition | None:
     """Return the precondition of a write, or None if there is none. Raise HttpError if the
     cluster's architecture doesn't support conditional writes.
     """
     conditions = request.conditions()
-    if conditions is None or conditions == Conditions():
+    if conditions is None or conditions == RequestPreconditions():
         return None
     if node.config.architecture.kind != "majority":
         raise HttpError(UNSUPPORTED.status, UNSUPPORTED.error, UNSUPPORTED.detail)
     if conditions.dated:
         detail = "keys have no modification date. Use If-Match instead of If-Unmodified-Since."
         raise HttpError(400, "bad header", detail)
-    return _precondition(conditions)
+    return _to_precondition(conditions)
 
 
-def _precondition(conditions: Conditions) -> Precondition:
+def _to_precondition(conditions: RequestPreconditions) -> Precondition:
     """Convert conditional headers to a precondition on the key's causal context. `If-Match` uses
     strong ETag comparison, and `If-None-Match` uses weak comparison.
     """
@@ -313,7 +313,7 @@ def _decode_etags(tags: tuple[str, ...]) -> tuple[Context, ...]:
     return tuple(filter(None, contexts))
 
 
-async def _submit(
+async def _submit_write(
     node: ServedNode, request: WriteRequest, condition: Precondition | None
 ) -> WriteResponse:
     """Send a write to the node, with its precondition if it has one."""
@@ -351,7 +351,7 @@ def _parse_key(node: ServedNode, escaped: str) -> bytes:
 ROUTES: Final = (
     Route(
         "/kv/KEY",
-        {"GET": read, "PUT": write, "DELETE": delete, "POST": update},
+        {"GET": read, "PUT": write, "DELETE": delete_key, "POST": update},
         "use GET, PUT, DELETE or POST with /kv/KEY",
         _parse_key,
         tagged=True,
@@ -373,7 +373,7 @@ def parse_context_header(header: str) -> Context:
         ) from None
 
 
-def context_header(context: Context) -> str:
+def encode_context_header(context: Context) -> str:
     """Encode a causal context as a header value. The entries are sorted, so that every node returns
     the same ETag.
     """
@@ -400,7 +400,7 @@ def _value_response(response: ReadResponse) -> HttpResponse:
     proof = _encode_proof("ok", response.replicas, response.primaries, response.out_of_reach)
     headers = {PROOF: proof, **NO_SNIFF_HEADERS}
     if response.versions.context:
-        headers[CONTEXT] = context_header(response.versions.context)
+        headers[CONTEXT] = encode_context_header(response.versions.context)
         headers["ETag"] = f'"{headers[CONTEXT]}"'
     if not siblings:
         deleted = response.versions.siblings
@@ -422,7 +422,7 @@ def _value_response(response: ReadResponse) -> HttpResponse:
         return HttpResponse(200, encode_typed_value(kind, value), headers={**headers, TYPE: kind})
     if len(siblings) == 1:
         only_sibling = siblings[0]
-        media = _safe_type(only_sibling.content_type)
+        media = _safe_content_type(only_sibling.content_type)
         if coding := _CODING_PARAMETER.search(media):
             media = media[: coding.start()]
             headers["Content-Encoding"] = coding[1].replace("+", ", ")
@@ -445,7 +445,7 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
         "value": None if value is None else b64encode(value).decode(),
         "content_type": content_type,
         "deleted": value is None,
-        "replica": replica_of(sibling.actor),
+        "replica": node_of_actor(sibling.actor),
         "written_at": sibling.written_at,
     }
 
@@ -453,7 +453,7 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
 def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpResponse:
     headers = {PROOF: _encode_proof(response.outcome, response.replicas, response.primaries)}
     if response.context:
-        headers[CONTEXT] = context_header(response.context)
+        headers[CONTEXT] = encode_context_header(response.context)
     confirmation = {
         "outcome": response.outcome,
         "replicas": response.replicas,
@@ -488,15 +488,15 @@ def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
 
 
 def _encode_proof(
-    outcome: str, replicas: tuple[str, ...], primaries: int, out_of_reach: tuple[str, ...] = ()
+    outcome: str, replicas: tuple[str, ...], primaries: int, unreachable: tuple[str, ...] = ()
 ) -> str:
     proof: dict[str, object] = {"outcome": outcome, "replicas": replicas, "primaries": primaries}
-    if out_of_reach:
-        proof["out_of_reach"] = out_of_reach
+    if unreachable:
+        proof["out_of_reach"] = unreachable
     return msgspec.json.encode(proof).decode()
 
 
-def _safe_type(content_type: str) -> str:
+def _safe_content_type(content_type: str) -> str:
     """Return the content type to send with a stored value. If the stored type isn't safe to use in
     a header, return the generic binary type instead.
 

@@ -36,7 +36,7 @@ precision of 6%.
 # --- liveness and readiness ------------------------------------------------------------------------
 
 
-async def health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_health(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Report whether the node is alive and ready.
 
     The status is 200 whenever the node can respond, and the body shows its readiness. With
@@ -77,13 +77,13 @@ def not_ready_reason(state: SnapshotTaken) -> str:
         count = len(state.receiving)
         return f"it is still receiving {count} {'partition' if count == 1 else 'partitions'}"
     if state.architecture != "masterless":
-        return _master_problem(state)
+        return _master_error_message(state)
     if not _is_on_ring(state):
         return "it has not joined the ring yet"
-    return _quorum_problem(state)
+    return _quorum_error_message(state)
 
 
-def _reachable(state: SnapshotTaken) -> set[NodeId]:
+def _reachable_members(state: SnapshotTaken) -> set[NodeId]:
     """Return the members that the node can send requests to, including the node itself."""
     blocked = {problem.peer for problem in state.path_problems if problem.kind == "tcp-blocked"}
     claims = (member.claim for member in state.members)
@@ -91,12 +91,12 @@ def _reachable(state: SnapshotTaken) -> set[NodeId]:
     return (running - blocked) | {state.name}
 
 
-def _quorum_problem(state: SnapshotTaken) -> str:
+def _quorum_error_message(state: SnapshotTaken) -> str:
     """Check that the node can reach enough members to serve reads or writes. Return an error
     message if it can reach neither quorum, or an empty string otherwise.
     """
     members = sum(member.claim.state is not MemberState.LEFT for member in state.members)
-    reachable, quorum = len(_reachable(state)), min(state.read_quorum, state.write_quorum)
+    reachable, quorum = len(_reachable_members(state)), min(state.read_quorum, state.write_quorum)
     if reachable >= min(quorum, members):
         return ""
     return (
@@ -104,9 +104,9 @@ def _quorum_problem(state: SnapshotTaken) -> str:
     )
 
 
-def _master_problem(state: SnapshotTaken) -> str:
+def _master_error_message(state: SnapshotTaken) -> str:
     """Return an error message if the node has no usable master, and otherwise an empty string."""
-    master, reachable = state.followed_master.master, _reachable(state)
+    master, reachable = state.followed_master.master, _reachable_members(state)
     if not master or (master == state.name and not state.followed_master.leads):
         return "it has no master"
     if master not in reachable:
@@ -136,7 +136,7 @@ def _is_on_ring(state: SnapshotTaken) -> bool:
 # --- metrics -----------------------------------------------------------------------------------------
 
 
-async def metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def get_metrics(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Return the node's metrics in the Prometheus text format, or in OpenMetrics if the client
     requests it.
     """
@@ -348,6 +348,6 @@ def _total_seconds(times: DurationBuckets) -> float:
 
 
 ROUTES: Final = (
-    Route("/metrics", {"GET": metrics}),
-    Route("/healthz", {"GET": health}, right="none"),
+    Route("/metrics", {"GET": get_metrics}),
+    Route("/healthz", {"GET": get_health}, right="none"),
 )

@@ -51,7 +51,7 @@ from cluster.values.rooms import ROOM_NAME_PATTERN, Keep, Token, room_topic
 from cluster.values.snapshot import RoomRow, RoomState
 
 
-class TokenShown(Struct, frozen=True, order=True):
+class FencingTokenJson(Struct, frozen=True, order=True):
     """A fencing token in an HTTP response. Tokens are compared field by field, and the higher token
     wins.
     """
@@ -61,14 +61,14 @@ class TokenShown(Struct, frozen=True, order=True):
     epoch: int
 
 
-class RoomShown(Struct, frozen=True):
+class RoomJson(Struct, frozen=True):
     """One running instance of a room, as listed by `GET /rooms`."""
 
     room: str
     node: str
     """Name of the node that runs the instance."""
     behaviour: str
-    token: TokenShown
+    token: FencingTokenJson
     state: RoomState
     bytes: int
     """Size of the room's state at the last checkpoint, in bytes."""
@@ -96,7 +96,7 @@ class RoomsShown(Struct, frozen=True):
     are running.
     """
 
-    rooms: list[RoomShown]
+    rooms: list[RoomJson]
     silent: list[str]
     """Members that didn't respond in time. Their rooms are missing from the list."""
     digest: str
@@ -113,13 +113,13 @@ class RoomsShown(Struct, frozen=True):
     """Members that responded, including those that run no rooms."""
 
 
-def describe_token(token: Token) -> TokenShown:
-    return TokenShown(token.number, token.node, token.epoch)
+def describe_token(token: Token) -> FencingTokenJson:
+    return FencingTokenJson(token.number, token.node, token.epoch)
 
 
 def describe_rooms(listing: ClusterRooms) -> RoomsShown:
     rooms = [
-        RoomShown(
+        RoomJson(
             room=row.room,
             node=node,
             behaviour=row.behaviour,
@@ -163,7 +163,7 @@ _ACTS: Final[tuple[Act, ...]] = get_args(Act)
 _KEEPS: Final[tuple[Keep, ...]] = get_args(Keep)
 
 
-def room_name(escaped: str) -> str:
+def decode_room_name(escaped: str) -> str:
     name = unquote(escaped)
     if not _NAME.match(name):
         detail = (
@@ -214,9 +214,9 @@ async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpRespons
     return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
 
 
-async def feed(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
+async def stream_room_events(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Stream the events that a room publishes to the client. The room can be running on any node."""
-    raise api.shared(TopicFeeds).connect(room_topic(name), request, event)
+    raise api.get_shared_instance(TopicFeeds).connect(room_topic(name), request, event)
 
 
 async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
@@ -225,7 +225,7 @@ async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
 
 
 def _parse_name(_node: ServedNode, escaped: str) -> str:
-    return room_name(escaped)
+    return decode_room_name(escaped)
 
 
 ROUTES: Final = (
@@ -236,7 +236,12 @@ ROUTES: Final = (
         "use POST or DELETE with /rooms/NAME",
         _parse_name,
     ),
-    Route("/rooms/NAME/feed", {"GET": feed}, "use GET with /rooms/NAME/feed", _parse_name),
+    Route(
+        "/rooms/NAME/feed",
+        {"GET": stream_room_events},
+        "use GET with /rooms/NAME/feed",
+        _parse_name,
+    ),
 )
 
 
@@ -249,7 +254,7 @@ def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpRes
     token = describe_token(response.token)
     headers = {NODE: response.node, TOKEN: msgspec.json.encode(token).decode(), **NO_SNIFF_HEADERS}
     if room_request.act == "call":
-        return HttpResponse(200, response.reply, _media_type(response.reply), headers)
+        return HttpResponse(200, response.reply, _guess_media_type(response.reply), headers)
     body: dict[str, object] = {
         "room": room_request.room,
         "act": room_request.act,
@@ -262,7 +267,7 @@ def _room_response(room_request: RoomRequest, response: RoomResponse) -> HttpRes
     return HttpResponse(status, msgspec.json.encode(body), headers=headers)
 
 
-def _media_type(reply: bytes) -> str:
+def _guess_media_type(reply: bytes) -> str:
     """Return the JSON media type if a room's reply is valid JSON, and otherwise the generic binary
     type.
     """
@@ -276,7 +281,7 @@ def _media_type(reply: bytes) -> str:
 def event(item: BroadcastItem) -> str:
     """Encode a message that a room published as the JSON frame that its subscribers receive."""
     body: dict[str, object] = {"room": item.topic.removeprefix(room_topic("")), "node": item.origin}
-    if _media_type(item.payload) == JSON:
+    if _guess_media_type(item.payload) == JSON:
         body["event"] = msgspec.Raw(item.payload)
     else:
         body["base64"] = b64encode(item.payload).decode()

@@ -61,7 +61,7 @@ for other requests.
 _Identity = tuple[str, int, int]
 
 
-def _identity(item: BroadcastItem) -> _Identity:
+def _message_identity(item: BroadcastItem) -> _Identity:
     return item.origin, item.epoch, item.number
 
 
@@ -88,10 +88,10 @@ class TopicFeeds:
             full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
 
-        def feed(send: Send) -> Awaitable[None]:
+        def start_stream(send: Send) -> Awaitable[None]:
             return self._feed(send, topic, encode or topic_frame, with_history=kept)
 
-        return Upgrade(feed, lines=True)
+        return Upgrade(start_stream, lines=True)
 
     async def _feed(self, send: Send, topic: str, encode: Frame, *, with_history: bool) -> None:
         self._count += 1
@@ -121,7 +121,7 @@ class TopicFeeds:
         items = response.items if isinstance(response, TopicHistory) else ()
         for item in items:
             await send(encode(item))
-        return set(map(_identity, items))
+        return set(map(_message_identity, items))
 
     async def _forward_messages(
         self,
@@ -139,15 +139,15 @@ class TopicFeeds:
             if missed:
                 await send(_to_json({"topic": topic, "missed": missed}))
             for item in items:
-                if already_sent and _identity(item) in already_sent:
+                if already_sent and _message_identity(item) in already_sent:
                     continue
                 if item.number:
                     already_sent.clear()
-                await send(self._frame(item, encode))
+                await send(self._encode_cached(item, encode))
             if not items:
                 return
 
-    def _frame(self, item: BroadcastItem, encode: Frame) -> str:
+    def _encode_cached(self, item: BroadcastItem, encode: Frame) -> str:
         latest = self._latest
         if latest is None or latest[0] is not item or latest[1] is not encode:
             latest = self._latest = (item, encode, encode(item))
@@ -221,15 +221,15 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
     return json_response({"topic": topic, "origin": item.origin, "number": item.number})
 
 
-async def listen(api: ApiContext, topic: str, request: HttpRequest) -> HttpResponse:
-    raise api.shared(TopicFeeds).connect(topic, request)
+async def subscribe_to_topic(api: ApiContext, topic: str, request: HttpRequest) -> HttpResponse:
+    raise api.get_shared_instance(TopicFeeds).connect(topic, request)
 
 
 _FLOW_NAME: Final = re.compile(FLOW_NAME_PATTERN, re.ASCII)
 _spec_decoder: Final = msgspec.json.Decoder(FlowSpec)
 
 
-class FlowsShown(Struct, frozen=True):
+class PipelineListJson(Struct, frozen=True):
     """The response body of `GET /flows`. Its JSON keys are a stable interface."""
 
     node: str
@@ -240,18 +240,18 @@ class FlowsShown(Struct, frozen=True):
     """The stages that run on this node, each with `flow` and the fields of a `StageRow`."""
 
 
-async def list_flows(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def list_pipelines(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """List all data pipelines that this node knows about. The response also lists the pipeline
     stages that run on this node.
     """
     request.parameters()
     known_flows = await request_node(api.node, FlowQuery(), KnownFlows)
-    flows = [_describe_flow(entry) for entry in known_flows.entries]
+    flows = [_describe_pipeline(entry) for entry in known_flows.entries]
     stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
-    return json_response(FlowsShown(api.node.name, flows, stages))
+    return json_response(PipelineListJson(api.node.name, flows, stages))
 
 
-async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def create_pipeline(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Create a data pipeline. The request body is a `FlowSpec` as a JSON object."""
     request.parameters()
     try:
@@ -262,7 +262,7 @@ async def declare_flow(api: ApiContext, _rest: str, request: HttpRequest) -> Htt
     return json_response({"done": True})
 
 
-async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
+async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Stop a pipeline on all nodes."""
     request.parameters()
     if not _FLOW_NAME.match(name):
@@ -275,12 +275,12 @@ async def stop_flow(api: ApiContext, name: str, request: HttpRequest) -> HttpRes
     return json_response({"done": True})
 
 
-def _describe_flow(entry: FlowEntry) -> dict[str, object]:
+def _describe_pipeline(entry: FlowEntry) -> dict[str, object]:
     spec = entry.spec
     fields = {"by": entry.by, "version": entry.version, "stopped": entry.stopped}
     return {
         **asdict(spec),
-        "min_demand": spec.low,
+        "min_demand": spec.low_watermark,
         "stages": [asdict(stage) for stage in spec.stages],
         **fields,
     }
@@ -289,14 +289,14 @@ def _describe_flow(entry: FlowEntry) -> dict[str, object]:
 ROUTES: Final = (
     Route(
         "/topics/TOPIC",
-        {"GET": listen, "POST": publish},
+        {"GET": subscribe_to_topic, "POST": publish},
         "use GET or POST with /topics/TOPIC",
         _parse_topic,
     ),
     Route(
         "/flows",
-        {"GET": list_flows, "POST": declare_flow},
+        {"GET": list_pipelines, "POST": create_pipeline},
         "use GET to list pipelines, or POST to declare one",
     ),
-    Route("/flows/NAME", {"DELETE": stop_flow}, "use DELETE to stop a pipeline"),
+    Route("/flows/NAME", {"DELETE": stop_pipeline}, "use DELETE to stop a pipeline"),
 )

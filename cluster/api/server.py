@@ -109,7 +109,7 @@ class HttpServer:
             return _to_aiohttp_response(error.response())
         except Upgrade as upgrade:
             if upgrade.lines and "upgrade" not in request.headers:
-                return await _serve_lines(request, upgrade.feed)
+                return await _serve_line_stream(request, upgrade.feed)
             return await _serve_websocket(request, upgrade.feed)
         except Exception:
             # Log the details of a handler's bug, but don't reveal them to the client.
@@ -263,7 +263,7 @@ async def _serve_websocket(request: web.BaseRequest, feed: Feed) -> web.StreamRe
             HttpError(426, "upgrade required", detail, upgrade_headers).response()
         )
     await ws.prepare(request)
-    feeding = asyncio.create_task(_run_feed(ws, feed))
+    feeding = asyncio.create_task(_stream_to_websocket(ws, feed))
     listening = asyncio.create_task(_discard_incoming(ws))
     for task in (feeding, listening):
         task.add_done_callback(_log_failure)
@@ -292,7 +292,7 @@ def _log_failure(task: asyncio.Task[None]) -> None:
         LOG.error("internal error while serving a WebSocket:", exc_info=error)
 
 
-async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
+async def _serve_line_stream(request: web.BaseRequest, feed: Feed) -> web.StreamResponse:
     """Stream one line per message until the feed ends. aiohttp cancels this coroutine if the client
     disconnects.
     """
@@ -312,13 +312,13 @@ async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamRespon
     async def send(message: bytes | str) -> None:
         await response.write((message.encode() if isinstance(message, str) else message) + b"\n")
 
-    async def beat() -> None:
+    async def send_heartbeats() -> None:
         with suppress(ConnectionError):
             while wants_heartbeat:
                 await asyncio.sleep(HEARTBEAT_S)
                 await send(b"")
 
-    beating = asyncio.create_task(beat())
+    beating = asyncio.create_task(send_heartbeats())
     try:
         with suppress(ConnectionError):
             await feed(send)
@@ -327,7 +327,7 @@ async def _serve_lines(request: web.BaseRequest, feed: Feed) -> web.StreamRespon
     return response
 
 
-async def _run_feed(ws: web.WebSocketResponse, feed: Feed) -> None:
+async def _stream_to_websocket(ws: web.WebSocketResponse, feed: Feed) -> None:
     with suppress(ConnectionError):
         await feed(lambda message: _send_message(ws, message))
 
@@ -407,11 +407,13 @@ class HttpApi:
         try:
             return await self._dispatch(route, rest, request)
         except Upgrade as upgrade:
-            upgrade.feed = self._tokens.guard(upgrade.feed, request, right)
+            upgrade.feed = self._tokens.guard_stream(upgrade.feed, request, right)
             raise
 
-    async def _dispatch(self, route: Route, rest: str, request: HttpRequest) -> HttpResponse:
-        argument = route.argument(self._context.node, rest)
+    async def _dispatch(
+        self, route: Route, path_parameter: str, request: HttpRequest
+    ) -> HttpResponse:
+        argument = route.argument(self._context.node, path_parameter)
         return await route.handler(request.method)(self._context, argument, request)
 
     def _route(self, path: str) -> tuple[Route, str]:

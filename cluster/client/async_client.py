@@ -207,7 +207,7 @@ class AsyncClient:
         transport = self._get_transport()
         # A call chooses its node after the wait, so that it avoids a node that has failed meanwhile.
         async with self._turns:
-            return await _drive(operation, transport.send)
+            return await _run_operation(operation, transport.send)
 
     def _drop_inherited_transport(self) -> None:
         if self._pid != getpid():
@@ -298,7 +298,7 @@ class AsyncSubscription:
         if self._pid != getpid():
             self._disconnect()
         if self._stream is None:
-            await _drive(self._reader.connect(), open_stream)
+            await _run_operation(self._reader.connect(), open_stream)
         assert self._stream is not None
         return self._stream
 
@@ -313,7 +313,7 @@ class AsyncSubscription:
         self._reader.disconnected()
 
 
-async def _drive(
+async def _run_operation(
     operation: Operation[T], send: Callable[[str, Request], Awaitable[HttpReply]]
 ) -> T:
     """Run a client operation to completion and return its result. The operation is a generator that

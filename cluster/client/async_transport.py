@@ -10,12 +10,12 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
-from cluster.client.forking import hide_from_children
+from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
-from cluster.client.heartbeat import LAST_CHANCE_S, Silence
+from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.tls import client_context
-from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, closed_error
+from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, client_closed_error
 
 FAILURES: Final = (aiohttp.ClientError, TimeoutError, OSError)
 LINE_BYTES_MAX: Final = 1_048_576
@@ -33,7 +33,7 @@ proves that nothing was sent.
 class AsyncLineStream:
     """A streaming HTTP response that is read line by line."""
 
-    def __init__(self, response: aiohttp.ClientResponse, silence: Silence) -> None:
+    def __init__(self, response: aiohttp.ClientResponse, silence: StreamIdleTimer) -> None:
         self._response = response
         self._silence = silence
         self._buffer = bytearray()
@@ -44,9 +44,9 @@ class AsyncLineStream:
         Raises TimeoutError at `deadline`. The stream remains usable after a timeout or a cancellation.
         """
         try:
-            return await self._read_line(self._silence.wait_s(deadline))
+            return await self._read_line(self._silence.read_timeout_s(deadline))
         except TimeoutError:
-            if not self._silence.is_too_long:
+            if not self._silence.has_expired:
                 raise
         try:
             return await self._read_line(LAST_CHANCE_S)
@@ -86,17 +86,17 @@ class AsyncTransport:
         self._stream_session: aiohttp.ClientSession | None = None
         headers = {"Authorization": f"Bearer {token}"} if token else {}  # verbatim
         self.session = aiohttp.ClientSession(
-            connector=self._connector(CONNECTIONS_MAX),
+            connector=self._create_connector(CONNECTIONS_MAX),
             timeout=aiohttp.ClientTimeout(total=timeout_s, connect=timeout_s * CONNECT_SHARE),
             headers=headers,
             auto_decompress=False,  # A value is returned as it was stored.
         )
 
-    def _connector(self, limit: int) -> aiohttp.TCPConnector:
+    def _create_connector(self, limit: int) -> aiohttp.TCPConnector:
         return aiohttp.TCPConnector(
             ssl=self._tls,
             limit=limit,
-            socket_factory=lambda info: hide_from_children(socket.socket(*info[:3])),
+            socket_factory=lambda info: disable_after_fork(socket.socket(*info[:3])),
         )
 
     def url(self, address: str, path: str) -> URL:
@@ -113,7 +113,7 @@ class AsyncTransport:
             await asyncio.sleep(0)
             await asyncio.sleep(0)
         if self.session.closed:
-            raise closed_error(address)
+            raise client_closed_error(address)
         try:
             async with self.session.request(
                 request.method,
@@ -127,9 +127,9 @@ class AsyncTransport:
                     response.status, dict(response.headers), await _read_body(response)
                 )
         except _NoRetryError as wrapper:
-            raise await _classify(address, wrapper.error) from wrapper.error
+            raise await _to_transport_error(address, wrapper.error) from wrapper.error
         except FAILURES as error:
-            raise await _classify(address, error) from error
+            raise await _to_transport_error(address, error) from error
 
     async def open_stream(
         self, address: str, request: Request
@@ -147,12 +147,12 @@ class AsyncTransport:
                 )
                 if response.status == 200:
                     reply = HttpReply(200, dict(response.headers), b"")
-                    return reply, AsyncLineStream(response, Silence(reply, self._timeout_s))
+                    return reply, AsyncLineStream(response, StreamIdleTimer(reply, self._timeout_s))
                 async with response:
                     body = await _read_body(response)
                 return HttpReply(response.status, dict(response.headers), body), None
         except FAILURES as error:
-            raise await _classify(address, error) from error
+            raise await _to_transport_error(address, error) from error
 
     async def close(self) -> None:
         await self.session.close()
@@ -167,7 +167,7 @@ class AsyncTransport:
             raise RuntimeError("the client is closed")
         if self._stream_session is None:
             self._stream_session = aiohttp.ClientSession(
-                connector=self._connector(0),
+                connector=self._create_connector(0),
                 headers=self.session.headers,
                 auto_decompress=False,
             )
@@ -204,7 +204,7 @@ async def _prevent_retry(
         raise _NoRetryError(error) from error
 
 
-async def _classify(address: str, error: Exception) -> TransportError:
+async def _to_transport_error(address: str, error: Exception) -> TransportError:
     sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):

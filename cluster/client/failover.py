@@ -130,7 +130,7 @@ class Failover:
         self._random_bytes = random_bytes
         self._first = 0
 
-    def avoid(self, address: str) -> None:
+    def deprioritize_node(self, address: str) -> None:
         """Try a node last, because it has failed outside a request."""
         if self.addresses[self._first] == address:
             self._first = (self._first + 1) % len(self.addresses)

@@ -23,13 +23,13 @@ F = TypeVar("F", bound=File)
 _files: WeakSet[File] = WeakSet()
 
 
-def hide_from_children(file: F) -> F:
+def disable_after_fork(file: F) -> F:
     """Make a socket or pipe unusable in processes that are forked later, and return it."""
     _files.add(file)
     return file
 
 
-def _detach_files() -> None:
+def _redirect_inherited_files() -> None:
     for file in _files:
         try:
             descriptor = file.fileno()
@@ -42,4 +42,4 @@ def _detach_files() -> None:
     _files.clear()
 
 
-os.register_at_fork(after_in_child=_detach_files)
+os.register_at_fork(after_in_child=_redirect_inherited_files)

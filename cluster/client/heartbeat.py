@@ -22,7 +22,7 @@ busy to receive the heartbeats.
 """
 
 
-class Silence:
+class StreamIdleTimer:
     """Measures how long the node of a stream has sent nothing."""
 
     def __init__(self, reply: HttpReply, timeout_s: float) -> None:
@@ -34,10 +34,10 @@ class Silence:
         self._hung_at = monotonic() + self._limit_s
 
     @property
-    def is_too_long(self) -> bool:
+    def has_expired(self) -> bool:
         return monotonic() >= self._hung_at
 
-    def wait_s(self, deadline: float) -> float | None:
+    def read_timeout_s(self, deadline: float) -> float | None:
         """Return how long a read may wait if it must end by `deadline`, or None for no limit."""
         end = min(deadline, self._hung_at)
         return None if end == inf else max(0.0, end - monotonic())

@@ -211,7 +211,7 @@ class Client:
 
     def _run(self, operation: Operation[T]) -> T:
         self._transport.check_open()
-        return _drive(operation, self._transport.send, self._transport.sleep)
+        return _run_operation(operation, self._transport.send, self._transport.sleep)
 
 
 class Subscription:
@@ -270,7 +270,7 @@ class Subscription:
             reply, stream = self._transport.open_stream(address, request)
             return reply
 
-        _drive(self._reader.connect(), open_stream, self._transport.sleep)
+        _run_operation(self._reader.connect(), open_stream, self._transport.sleep)
         assert stream is not None
         self._stream = stream
         return stream
@@ -282,7 +282,7 @@ class Subscription:
             self._reader.disconnected()
 
 
-def _drive(
+def _run_operation(
     operation: Operation[T],
     send: Callable[[str, Request], HttpReply],
     sleep: Callable[[float], None],

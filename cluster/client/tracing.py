@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from typing import Final, TypeVar
 
-from cluster.client.async_client import AsyncClient, _drive
+from cluster.client.async_client import AsyncClient, _run_operation
 from cluster.client.failover import Operation
 from cluster.client.protocol import HttpReply, Request
 
@@ -28,4 +28,4 @@ class TracingClient(AsyncClient):
             headers = {**(request.headers or {}), TRACE_HEADER: header_value}
             return await transport.send(address, request._replace(headers=headers))
 
-        return await _drive(operation, send)
+        return await _run_operation(operation, send)

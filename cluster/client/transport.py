@@ -18,9 +18,9 @@ from threading import RLock
 from time import monotonic, sleep
 from typing import Any, Final
 
-from cluster.client.forking import hide_from_children
+from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
-from cluster.client.heartbeat import LAST_CHANCE_S, Silence
+from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
 from cluster.client.tls import client_context
 
@@ -84,7 +84,7 @@ class LineStream:
         connection: HTTPConnection,
         sock: socket.socket,
         response: HTTPResponse,
-        silence: Silence,
+        silence: StreamIdleTimer,
     ) -> None:
         self._connection = connection
         self._socket = sock
@@ -103,8 +103,8 @@ class LineStream:
         if self._pid != getpid():
             return b""
         with self._reading:
-            if not self._wait_for_data(self._silence.wait_s(deadline)):
-                if not self._silence.is_too_long:
+            if not self._wait_for_data(self._silence.read_timeout_s(deadline)):
+                if not self._silence.has_expired:
                     raise TimeoutError("no message arrived in time")
                 if not self._wait_for_data(LAST_CHANCE_S):
                     return b""
@@ -199,21 +199,21 @@ class Transport:
     def send(self, address: str, request: Request) -> HttpReply:
         """Send a request and read the whole response. Raises TransportError."""
         if self._closed:
-            raise closed_error(address)
-        connection = self._take_idle(address) or self._connect(address)
+            raise client_closed_error(address)
+        connection = self._take_idle_connection(address) or self._connect(address)
         connection.response_class = self._response_class
         self._busy.add(connection)
         reusable = False
         try:
             if self._closed:  # Another thread closed the transport while this one connected.
-                raise closed_error(address)
-            with self._exchange(connection, request) as response:
+                raise client_closed_error(address)
+            with self._send_request(connection, request) as response:
                 reply = HttpReply(
                     response.status, dict(response.getheaders()), _read_body(response)
                 )
             reusable = connection.sock is not None
         except (OSError, HTTPException) as error:
-            raise _classify(address, error, sent=True) from error
+            raise _to_transport_error(address, error, sent=True) from error
         finally:
             self._busy.discard(connection)
             idle = self._idle.setdefault((getpid(), address), [])
@@ -230,16 +230,18 @@ class Transport:
         connection = self._connect(address)
         sock, stream = connection.sock, None
         try:
-            response = self._exchange(connection, request)
+            response = self._send_request(connection, request)
             headers = dict(response.getheaders())
             if response.status == 200:
                 reply = HttpReply(200, headers, b"")
-                stream = LineStream(connection, sock, response, Silence(reply, self._timeout_s))
+                stream = LineStream(
+                    connection, sock, response, StreamIdleTimer(reply, self._timeout_s)
+                )
                 return reply, stream
             with response:
                 return HttpReply(response.status, headers, response.read(ANSWER_BYTES_MAX)), None
         except (OSError, HTTPException) as error:
-            raise _classify(address, error, sent=True) from error
+            raise _to_transport_error(address, error, sent=True) from error
         finally:
             if stream is None:
                 connection.close()
@@ -258,7 +260,7 @@ class Transport:
     def __del__(self) -> None:
         self.close()
 
-    def _exchange(self, connection: HTTPConnection, request: Request) -> HTTPResponse:
+    def _send_request(self, connection: HTTPConnection, request: Request) -> HTTPResponse:
         connection.sock.settimeout(self._timeout_s)
         headers = {**self._headers, **(request.headers or {})}
         connection.request(request.method, request.path, request.body or None, headers)
@@ -275,11 +277,11 @@ class Transport:
             connection.close()
             if is_plaintext_response(error) and is_gossip_port(address):
                 raise TransportError(address, "gossip-port", error, sent=False) from error
-            raise _classify(address, error, sent=False) from error
-        hide_from_children(connection.sock)
+            raise _to_transport_error(address, error, sent=False) from error
+        disable_after_fork(connection.sock)
         return connection
 
-    def _take_idle(self, address: str) -> HTTPConnection | None:
+    def _take_idle_connection(self, address: str) -> HTTPConnection | None:
         """Return an idle connection that is still open, or None if there is none.
 
         Closed connections are skipped, because a request sent on one would be reported as having an
@@ -295,7 +297,7 @@ class Transport:
             connection.close()
 
 
-def closed_error(address: str) -> TransportError:
+def client_closed_error(address: str) -> TransportError:
     """Return the error for an attempt after the client was closed. Failover handles it like any other
     failure, so it still reports an earlier attempt whose outcome is unknown.
     """
@@ -310,7 +312,7 @@ def _is_readable(sock: socket.socket, timeout_s: float | None) -> bool:
     return bool(poller.poll(None if timeout_s is None else timeout_s * 1_000))
 
 
-def _classify(address: str, error: Exception, *, sent: bool) -> TransportError:
+def _to_transport_error(address: str, error: Exception, *, sent: bool) -> TransportError:
     kind: TransportErrorKind = "closed" if sent else "unreachable"
     if isinstance(error, ConnectionRefusedError):
         kind = "refused"

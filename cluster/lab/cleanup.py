@@ -81,11 +81,11 @@ def _kill(pid: int, fd: int) -> None:
         pass  # The process has already exited.
 
 
-def _has_exited(pid: int, fd: int) -> bool:
-    if fd >= 0:
+def _has_exited(pid: int, pidfd: int) -> bool:
+    if pidfd >= 0:
         import select
 
-        return bool(select.select([fd], [], [], 0)[0])
+        return bool(select.select([pidfd], [], [], 0)[0])
     try:
         os.kill(pid, 0)
     except OSError:

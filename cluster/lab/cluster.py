@@ -33,15 +33,15 @@ from cluster.config import (
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
 from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
 from cluster.lab.directory import (
-    fresh_directory,
     is_node_directory,
     stored_cluster_name,
-    stored_members,
+    stored_member_numbers,
+    unique_temp_path,
     write_http_addresses,
     write_members,
 )
 from cluster.lab.fork_server import ForkServer
-from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import (
     ANY_PORT,
@@ -63,7 +63,7 @@ from cluster.lab.readiness import (
     has_no_hints,
     is_serving,
     master_term,
-    wait_for_all,
+    wait_until_checks_pass,
 )
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
@@ -95,7 +95,7 @@ ONE_COPY: Final = "one copy of each key"
 """Description of a single-node cluster's replication, which stays the same when nodes are added."""
 
 
-def replicas_for(nodes: int) -> int:
+def replication_factor_for(nodes: int) -> int:
     """Return the replication factor for a new cluster of `nodes` nodes.
 
     The result is the default, unless there are too few nodes for a write quorum. Adding nodes later
@@ -132,7 +132,7 @@ class Lab:
     """A local cluster that starts node processes, injects faults and undoes them."""
 
     def __init__(
-        self, options: LabOptions, facts: LabFacts, server: ForkServer | None = None
+        self, options: LabOptions, facts: LabFactEmitter, server: ForkServer | None = None
     ) -> None:
         """Prepare the local cluster without starting any node. If a fork `server` is given, this
         object becomes responsible for closing it.
@@ -143,7 +143,7 @@ class Lab:
                 kind="bad-node-count",
             )
         self.options = options
-        self.root = Path(options.data).absolute() if options.data else fresh_directory()
+        self.root = Path(options.data).absolute() if options.data else unique_temp_path()
         if is_node_directory(self.root):
             raise LabError(
                 f"{self.root} is the data directory of one node. Use the cluster's directory, which "
@@ -184,7 +184,7 @@ class Lab:
         try:
             nodes = [self.nodes.new() for _ in range(self.options.nodes)]
             if self.options.reopen:
-                stored = stored_members(self.root)
+                stored = stored_member_numbers(self.root)
                 nodes += [self.nodes.new(n) for n in stored if n > self.options.nodes]
             await _wait_for_unlocked_directories(nodes)
             self._check_not_stopped()
@@ -212,7 +212,7 @@ class Lab:
         started.
         """
         names = frozenset(self.nodes.names())
-        return await wait_for_all(
+        return await wait_until_checks_pass(
             self.nodes,
             lambda: (
                 is_serving(
@@ -223,7 +223,7 @@ class Lab:
             SERVE_TIMEOUT_NS,
         )
 
-    async def master(self) -> NodeId | None:
+    async def find_master(self) -> NodeId | None:
         """Return the name of the current master, or None if there is none. If several nodes report
         being master, the one with the highest election term is returned.
         """
@@ -237,7 +237,7 @@ class Lab:
 
     async def wait_for_hint_delivery(self) -> bool:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
-        return await wait_for_all(
+        return await wait_until_checks_pass(
             self.nodes,
             lambda: (has_no_hints(node.http_address) for node in self.nodes.running()),
             HINTS_TIMEOUT_NS,
@@ -291,13 +291,13 @@ class Lab:
     async def kill(self, name: NodeId) -> str:
         """Kill a node with SIGKILL, and return a status message."""
         message = await self._kill(name)
-        self._push_undo(f"restart {name}", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
         return message
 
     async def wipe(self, name: NodeId) -> str:
         """Kill a node with SIGKILL and delete its data directory. Return a status message."""
         message = await self._wipe(name)
-        self._push_undo(f"restart {name}", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
         return message
 
     async def restart(self, name: NodeId) -> str:
@@ -306,7 +306,7 @@ class Lab:
         The node gets new ports only if another process has taken its old ones.
         """
         message = await self._restart(name)
-        self._push_undo(f"kill {name} again", name, self._kill, running=True)
+        self._push_undo(f"kill {name} again", name, self._kill, expected_running=True)
         return message
 
     async def pause(self, name: NodeId) -> str:
@@ -320,7 +320,7 @@ class Lab:
     async def resume(self, name: NodeId) -> str:
         """Resume a paused node with SIGCONT, and return a status message."""
         message = await self._resume(name)
-        self._push_undo(f"pause {name} again", name, self._pause, running=True)
+        self._push_undo(f"pause {name} again", name, self._pause, expected_running=True)
         return message
 
     async def add(self) -> str:
@@ -330,20 +330,20 @@ class Lab:
             await self._run_all([self._start_node(node, self.nodes.seeds(node.name))])
         except BaseException:
             # Remove the entry even on cancellation, or it would be displayed as a node.
-            self.nodes.drop(node)
+            self.nodes.remove_node(node)
             raise
         self._save_members()
         await self.links.sync_faults()
-        self._push_undo(f"remove {node.name}", node.name, self._leave, running=True)
+        self._push_undo(f"remove {node.name}", node.name, self._leave, expected_running=True)
         return f"{node.name} was started and is joining the cluster."
 
     async def leave(self, name: NodeId) -> str:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
         message = await self._leave(name)
-        self._push_undo(f"restart {name}", name, self._restart, running=False)
+        self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
         return message
 
-    def can_undo(self) -> str:
+    def next_undo_label(self) -> str:
         """Return a description of the next undo step, or "" if there is none."""
         return self._undo_stack.label()
 
@@ -360,10 +360,10 @@ class Lab:
         name: NodeId,
         action: _Action,
         *,
-        running: bool,
+        expected_running: bool,
     ) -> None:
         self._undo_stack.push(
-            UndoStep(label, lambda: action(name), lambda: self.is_running(name) is running)
+            UndoStep(label, lambda: action(name), lambda: self.is_running(name) is expected_running)
         )
 
     # --- actions without undo steps --------------------------------------------------------------
@@ -473,7 +473,7 @@ class Lab:
             allow_faults=self.options.allow_faults,
             seed=self.options.seed,
             architecture=self.architecture,
-            replicas=replicas_for(founders or self.options.nodes),
+            replicas=replication_factor_for(founders or self.options.nodes),
             log=self.options.log,
             rooms=self.options.rooms,
         )
@@ -492,11 +492,11 @@ class Lab:
         node.cut_peers, node.loss_fraction, node.delay_ms = frozenset(), 0.0, 0
         node.gone.clear()
         self._emit_process_state(node.name, process)
-        watcher = asyncio.get_running_loop().create_task(self._watch(node, process))
+        watcher = asyncio.get_running_loop().create_task(self._watch_process_exit(node, process))
         self._watchers.add(watcher)
         watcher.add_done_callback(self._watchers.discard)
 
-    async def _watch(self, node: LabNode, process: NodeProcess) -> None:
+    async def _watch_process_exit(self, node: LabNode, process: NodeProcess) -> None:
         node.exit_reason = await process.wait()
         node.failure = process.failure
         node.process = None

@@ -61,7 +61,7 @@ class NodeConnections:
         self._timeout_s = timeout_s
         self._clients: dict[NodeId, PeerClient] = {}
 
-    def to(self, name: NodeId, address: Address) -> PeerClient:
+    def connection_to(self, name: NodeId, address: Address) -> PeerClient:
         """Return the connection to a node, creating a new one if its address has changed."""
         client = self._clients.get(name)
         if client is None or client.address != address:
@@ -102,7 +102,7 @@ class PeerConnections:
         return result
 
     async def _send(self, node: NodeAddresses, request: PutRequest) -> PutResult:
-        response = await self._connections.to(node.name, node.gossip).call(request)
+        response = await self._connections.connection_to(node.name, node.gossip).call(request)
         if not isinstance(response, WriteResponse):
             return "refused"
         match response.outcome:
@@ -114,7 +114,7 @@ class PeerConnections:
                 return "refused"
 
     async def get(self, node: NodeAddresses, key: str) -> Reading | None:
-        response = await self._connections.to(node.name, node.gossip).get(key.encode())
+        response = await self._connections.connection_to(node.name, node.gossip).get(key.encode())
         if not isinstance(response, ReadResponse):
             return None
         values = (sibling.value for sibling in response.versions.siblings)

@@ -31,13 +31,13 @@ from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name
 from cluster.lab.fork_server import ForkServer
-from cluster.lab.lab_facts import LabError, LabFacts, OnFact
-from cluster.lab.ledger import Audit
+from cluster.lab.lab_facts import LabError, LabFactEmitter, OnFact
+from cluster.lab.ledger import LostWriteReport
 from cluster.lab.options import DemoOptions
 from cluster.lab.processes import Ready
 from cluster.lab.quiz_load import Workload, WorkloadOptions
-from cluster.lab.room_load import RoomPlayers, RoomsOptions
-from cluster.runtime.process import signals_to_handle
+from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
+from cluster.runtime.process import without_ignored_sighup
 from cluster.values.faults import FaultOrder
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Keep
@@ -59,7 +59,7 @@ class Demo:
         becomes responsible for closing it. If `server` is None, the demo starts its own.
         """
         self.options = options
-        self._facts = LabFacts(on_fact)
+        self._facts = LabFactEmitter(on_fact)
         self.lab = Lab(
             LabOptions(
                 nodes=options.nodes,
@@ -78,7 +78,7 @@ class Demo:
             PeerConnections(self.lab.cluster),
         )
         supports_rooms = options.architecture in ("masterless", "single")
-        self.players = RoomPlayers(
+        self.players = QuizRoomWorkload(
             RoomsOptions(rooms=options.rooms if supports_rooms else 0),
             Random(options.seed + 1),
             self.lab.addresses,
@@ -88,7 +88,7 @@ class Demo:
         self._audit_task: asyncio.Task[None] | None = None
         self._audits = 0
         self._quizzes: dict[str, tuple[Keep, int]] = {}
-        """The state retention mode and the number of acknowledged answers of each room that `quiz`
+        """The state retention mode and the number of acknowledged answers of each room that `run_quiz_room`
         opened.
         """
 
@@ -129,11 +129,11 @@ class Demo:
         """
         return self.lab.http_addresses_by_node()
 
-    def can_undo(self) -> str:
+    def next_undo_label(self) -> str:
         """Return a description of the next undo step, such as "restart n4", or "" if there is
         none.
         """
-        return self.lab.can_undo()
+        return self.lab.next_undo_label()
 
     # --- actions, which return a status message or raise LabError -------------------------------
 
@@ -180,7 +180,7 @@ class Demo:
 
     async def restart(self, name: NodeId) -> str:
         """Restart a killed node with the same name, data directory and ports."""
-        return self._schedule_audit(await self.lab.restart(name))
+        return self._schedule_lost_write_check(await self.lab.restart(name))
 
     async def pause(self, name: NodeId) -> str:
         """Pause a node with SIGSTOP, or resume it if it is already paused."""
@@ -189,12 +189,12 @@ class Demo:
         return await self.lab.pause(name)
 
     async def resume(self, name: NodeId) -> str:
-        return self._schedule_audit(await self.lab.resume(name))
+        return self._schedule_lost_write_check(await self.lab.resume(name))
 
     async def isolate(self, name: NodeId) -> str:
         """Cut all links between a node and its peers, or heal them if the node is already isolated."""
         if self.lab.links.is_isolated(name):
-            return self._schedule_audit(await self.lab.links.heal(name))
+            return self._schedule_lost_write_check(await self.lab.links.heal(name))
         return await self.lab.links.isolate(name)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
@@ -205,7 +205,7 @@ class Demo:
         return await self.lab.links.partition(side)
 
     async def heal(self) -> str:
-        return self._schedule_audit(await self.lab.links.heal())
+        return self._schedule_lost_write_check(await self.lab.links.heal())
 
     async def add(self) -> str:
         return await self.lab.add()
@@ -214,30 +214,30 @@ class Demo:
         return await self.lab.leave(name)
 
     async def undo(self) -> str:
-        return self._schedule_audit(await self.lab.undo())
+        return self._schedule_lost_write_check(await self.lab.undo())
 
-    async def audit(self, sample: int = 0) -> Audit:
+    async def check_lost_writes(self, sample_size: int = 0) -> LostWriteReport:
         """Check for lost writes by reading back quiz answers that the cluster acknowledged. Report
-        the answers that can't be read. `sample` is the number of answers to check, and 0 means all.
+        the answers that can't be read. `sample_size` is the number of answers to check, and 0 means all.
         """
-        return await self.workload.audit(sample)
+        return await self.workload.check_lost_writes(sample_size)
 
-    async def quiz(self, room: str, keep: Keep) -> str:
-        """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
+    async def run_quiz_room(self, room: str, durability: Keep) -> str:
+        """Open a quiz room and submit answers to it. `durability` specifies how the room's state is
         preserved if its node fails.
         """
         if room in self._quizzes:
             raise LabError(
                 f"Room {room} is already open. Choose another name.", kind="room-already-open"
             )
-        acknowledged = await self.players.quiz(room, keep)
-        self._quizzes[room] = (keep, acknowledged)
+        acknowledged = await self.players.run_quiz_room(room, durability)
+        self._quizzes[room] = (durability, acknowledged)
         await self.count(room)
-        return f"{room} has acknowledged {acknowledged} answers (kept: {keep})."
+        return f"{room} has acknowledged {acknowledged} answers (kept: {durability})."
 
     async def count(self, room: str) -> str:
         """Check a quiz room for lost answers. Return a message that says how many acknowledged
-        answers the room still contains. The room must have been opened with `quiz`.
+        answers the room still contains. The room must have been opened with `run_quiz_room`.
         """
         if room not in self._quizzes:
             raise LabError(
@@ -249,22 +249,22 @@ class Demo:
         self._facts.emit(RoomCounted(room, keep, acknowledged, remaining))
         return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
 
-    def _schedule_audit(self, message: str) -> str:
+    def _schedule_lost_write_check(self, status_message: str) -> str:
         """Schedule a check for lost writes, which runs once the cluster has recovered from a fault.
-        Return `message` unchanged.
+        Return `status_message` unchanged.
         """
         if self._audit_task is not None:
             self._audit_task.cancel()
-        self._audit_task = asyncio.create_task(self._audit_after_recovery())
-        return message
+        self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
+        return status_message
 
-    async def _audit_after_recovery(self) -> None:
+    async def _check_writes_after_recovery(self) -> None:
         # A write that went to fallback nodes is readable everywhere only after hinted handoff.
         await self.lab.wait_until_serving()
         await self.lab.wait_for_hint_delivery()
         # Vary the sample size, so that consumers of the counts can distinguish successive audits.
         self._audits += 1
-        await self.workload.audit(AUDIT_MAX + self._audits)
+        await self.workload.check_lost_writes(AUDIT_MAX + self._audits)
 
 
 # --- `masterless up`: a cluster without a dashboard ----------------------------------------------------
@@ -299,23 +299,23 @@ class Stopping(asyncio.Event):
 
 
 @contextmanager
-def stop_requests(*, stdin_guard: bool = False) -> Generator[Stopping]:
+def listen_for_stop_signals(*, stdin_guard: bool = False) -> Generator[Stopping]:
     """Yield an event that is set when the process should stop. A stop signal sets the event. If
     `stdin_guard` is true, closing standard input also sets it.
     """
     loop = asyncio.get_running_loop()
     stopping = Stopping()
-    signals = signals_to_handle(STOP_SIGNALS)
+    signals = without_ignored_sighup(STOP_SIGNALS)
     for number in signals:
         loop.add_signal_handler(number, stopping.on_signal, number)
     if stdin_guard:
 
-        def wait_for_end() -> None:
+        def wait_for_stdin_eof() -> None:
             while os.read(STANDARD_INPUT, 4_096):
                 pass
             loop.call_soon_threadsafe(stopping.set)
 
-        threading.Thread(target=wait_for_end, daemon=True).start()
+        threading.Thread(target=wait_for_stdin_eof, daemon=True).start()
     try:
         yield stopping
     finally:
@@ -346,7 +346,7 @@ class UpCommand:
                 log=options.log,
                 rooms=options.rooms,
             ),
-            LabFacts(self._on_fact),
+            LabFactEmitter(self._on_fact),
         )
         self._ready = False
         self._stopping: asyncio.Event | None = None
@@ -359,33 +359,33 @@ class UpCommand:
         Return the exit status: 130 after Ctrl-C, 1 if all nodes exited on their own, and 0
         otherwise.
         """
-        with stop_requests(stdin_guard=self._options.stdin_guard) as stopping:
+        with listen_for_stop_signals(stdin_guard=self._options.stdin_guard) as stopping:
             self._stopping = stopping
             starting = asyncio.ensure_future(self._lab.start())
             stopped = asyncio.ensure_future(stopping.wait())
             try:
-                with self._progress_if_slow("waiting for the nodes to start"):
+                with self._show_progress_if_slow("waiting for the nodes to start"):
                     await asyncio.wait((starting, stopped), return_when=asyncio.FIRST_COMPLETED)
                 if starting.done():
                     nodes = starting.result()
                     self._ready = True
-                    await self._until_served(stopped)
+                    await self._wait_until_serving(stopped)
                     for ready in () if stopping.is_set() else nodes:
-                        self._print(_format_ready(ready, json=self._options.json))
+                        self._print(_format_ready_line(ready, json=self._options.json))
                     await stopped
             finally:
                 stopping.set()
-                with self._progress_if_slow("waiting for the nodes to stop"):
+                with self._show_progress_if_slow("waiting for the nodes to stop"):
                     await self._lab.stop()
                 await asyncio.gather(starting, stopped, return_exceptions=True)
         if stopping.interrupted:
             return 130
         return 1 if self._all_exited else 0
 
-    async def _until_served(self, stopped: asyncio.Future[Literal[True]]) -> None:
+    async def _wait_until_serving(self, stopped: asyncio.Future[Literal[True]]) -> None:
         """Wait until the cluster accepts writes, so that a printed address is usable immediately."""
         serving = asyncio.ensure_future(self._lab.wait_until_serving(allow_absent_members=True))
-        with self._progress_if_slow("waiting for the nodes to form a cluster"):
+        with self._show_progress_if_slow("waiting for the nodes to form a cluster"):
             await asyncio.wait((serving, stopped), return_when=asyncio.FIRST_COMPLETED)
         if not serving.done():
             serving.cancel()
@@ -396,7 +396,7 @@ class UpCommand:
             )
 
     @contextmanager
-    def _progress_if_slow(self, message: str) -> Generator[None]:
+    def _show_progress_if_slow(self, message: str) -> Generator[None]:
         """Print a progress message on a terminal if the block runs longer than `PROGRESS_DELAY_S`."""
         if not sys.stderr.isatty():
             yield
@@ -421,7 +421,7 @@ class UpCommand:
                 stopping.set()
 
 
-def _format_ready(ready: Ready, *, json: bool) -> str:
+def _format_ready_line(ready: Ready, *, json: bool) -> str:
     if json:
         return msgspec.json.encode(ready).decode()
     addresses = f"http   http://{ready.window}  gossip {ready.gossip}"  # verbatim

@@ -22,7 +22,7 @@ _IDENTITY_FILE: Final = "node.json"
 _IDENTITY_FILES: Final = f"n*/{_IDENTITY_FILE}"
 
 
-def fresh_directory() -> Path:
+def unique_temp_path() -> Path:
     """Return a unique temporary path. The caller creates it after registering it for cleanup."""
     return Path(tempfile.gettempdir()) / f"{PREFIX}{os.getpid()}-{monotonic_ns():x}"
 
@@ -65,7 +65,7 @@ def write_members(root: Path, names: Iterable[str]) -> None:
         draft.replace(root / MEMBERS_FILE)
 
 
-def stored_members(root: Path) -> list[int]:
+def stored_member_numbers(root: Path) -> list[int]:
     """Return the numbers of the members in `root`, in order. Without a readable list of members, every
     node that has a data directory counts.
     """

@@ -71,7 +71,7 @@ class ForkServer:
         """Fork a node that runs `command`. Return None if the server is unavailable or the fork
         fails.
         """
-        if not await self._can_fork():
+        if not await self._wait_until_ready():
             return None
         (stdin, guard), (output, stdout), (errors, stderr) = os.pipe(), os.pipe(), os.pipe()
         parent_ends = (
@@ -80,7 +80,7 @@ class ForkServer:
             os.fdopen(errors, "rb", 0),
         )
         try:
-            readers = [await _reader(file, line_bytes_max) for file in parent_ends[1:]]
+            readers = [await _open_stream_reader(file, line_bytes_max) for file in parent_ends[1:]]
             pid = self._fork(command, (stdin, stdout, stderr))
         finally:
             for file in (stdin, stdout, stderr):
@@ -90,14 +90,14 @@ class ForkServer:
         parent_ends[0].close()
         return None
 
-    async def _can_fork(self) -> bool:
+    async def _wait_until_ready(self) -> bool:
         """Wait until the server has finished its imports. Return False if it has exited."""
         try:
             return bool(await asyncio.shield(self._imported)) and self._process.poll() is None
         except OSError:
             return False
 
-    def _fork(self, command: list[str], files: tuple[int, int, int]) -> int:
+    def _fork(self, command: list[str], stdio_fds: tuple[int, int, int]) -> int:
         """Request a fork, and return the new PID or 0 on failure.
 
         This call blocks, so that cancellation cannot lose track of the new process.
@@ -105,7 +105,7 @@ class ForkServer:
         self._socket.settimeout(FORKS_WITHIN_S)
         try:
             with _as_subreaper():
-                socket.send_fds(self._socket, [json.dumps(command).encode()], files)
+                socket.send_fds(self._socket, [json.dumps(command).encode()], stdio_fds)
                 return int(self._socket.recv(16) or 0)
         except OSError:
             self._process.kill()
@@ -134,7 +134,7 @@ def _as_subreaper() -> Generator[None]:
         prctl(_PR_SET_CHILD_SUBREAPER, 0, 0, 0, 0)
 
 
-async def _reader(file: IO[bytes], line_bytes_max: int) -> asyncio.StreamReader:
+async def _open_stream_reader(file: IO[bytes], line_bytes_max: int) -> asyncio.StreamReader:
     reader = asyncio.StreamReader(line_bytes_max)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), file)
@@ -180,7 +180,7 @@ class ForkedProcess:
 # --- the server -------------------------------------------------------------------------------------
 
 
-def _import_node() -> None:
+def _preload_node_modules() -> None:
     """Import a node's modules in advance, so that forked nodes start quickly. Modules that are only
     needed with a cluster secret are not imported.
     """
@@ -200,13 +200,13 @@ def _import_node() -> None:
         pass
 
 
-def _serve(lab: socket.socket) -> list[str]:
+def _serve_fork_requests(parent_socket: socket.socket) -> list[str]:
     """Fork a node for each request, and exit when the lab disconnects.
 
     This function returns only in a forked node, with that node's command line.
     """
     while True:
-        request, files, _, _ = socket.recv_fds(lab, REQUEST_BYTES_MAX, 3)
+        request, files, _, _ = socket.recv_fds(parent_socket, REQUEST_BYTES_MAX, 3)
         if not request:
             sys.exit()
         orphaned, parent_lives = os.pipe()
@@ -218,7 +218,7 @@ def _serve(lab: socket.socket) -> list[str]:
             _, failed = os.waitpid(intermediate_pid, 0)
             os.close(parent_lives)
             if failed:
-                lab.send(b"0")
+                parent_socket.send(b"0")
             continue
         try:
             node = os.fork()
@@ -230,7 +230,7 @@ def _serve(lab: socket.socket) -> list[str]:
         os.read(orphaned, 1)  # Wait until this process has been reparented to the lab.
         os.close(orphaned)
         os.setsid()
-        lab.send(b"%d" % os.getpid())
+        parent_socket.send(b"%d" % os.getpid())
         for number, file in enumerate(files):
             os.dup2(file, number)
             os.close(file)
@@ -257,11 +257,11 @@ def _set_process_title(command: list[str]) -> None:
 def main() -> None:
     """Run the fork server. Each forked node continues from here like `python -m cluster`."""
     _set_process_title([sys.executable, "-P", "-m", "cluster.lab.fork_server"])
-    _import_node()
+    _preload_node_modules()
     gc.freeze()  # Otherwise, a node's first collection would copy every shared page.
     with socket.socket(fileno=os.dup(0)) as lab:
         lab.send(b"!")
-        command = _serve(lab)
+        command = _serve_fork_requests(lab)
     _set_process_title(command)
     sys.argv[1:] = command[command.index("cluster") + 1 :]
     runpy.run_module("cluster", run_name="__main__", alter_sys=True)

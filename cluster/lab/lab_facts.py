@@ -26,7 +26,7 @@ class LabError(ClassifiedError[str]):
     """
 
 
-class LabFacts:
+class LabFactEmitter:
     def __init__(self, on_fact: OnFact) -> None:
         self._on_fact = on_fact
         self._epoch = self.now()

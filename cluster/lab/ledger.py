@@ -7,7 +7,7 @@ from random import Random
 from msgspec import Struct
 
 
-class Audit(Struct, frozen=True):
+class LostWriteReport(Struct, frozen=True):
     """The result of reading back acknowledged answers."""
 
     checked: int
@@ -49,10 +49,10 @@ class AnswerLedger:
         """Return all keys that have an acknowledged answer, oldest first."""
         return list(self._keys)
 
-    def any(self, random: Random) -> str:
+    def random_key(self, random: Random) -> str:
         return self._keys[random.randrange(len(self._keys))]
 
-    def attempted(self, key: str, value: bytes) -> None:
+    def record_attempt(self, key: str, value: bytes) -> None:
         """Record that a write was sent, so that a read may return its value."""
         self._possible[key] = self._possible.get(key, frozenset()) | {value}
 
@@ -61,11 +61,11 @@ class AnswerLedger:
         if key not in self._acknowledged:
             self._keys.append(key)
         self._acknowledged[key] = value
-        self._settle(key, value)
+        self._discard_possible_value(key, value)
 
     def refused(self, key: str, value: bytes) -> None:
         """Record that a write was definitely not applied."""
-        self._settle(key, value)
+        self._discard_possible_value(key, value)
 
     def acceptable_values(self, key: str) -> frozenset[bytes]:
         """Return the acceptable values for a key. A correct read returns at least one of them."""
@@ -73,7 +73,7 @@ class AnswerLedger:
         possible = self._possible.get(key, frozenset())
         return possible if value is None else possible | {value}
 
-    def _settle(self, key: str, value: bytes) -> None:
+    def _discard_possible_value(self, key: str, value: bytes) -> None:
         remaining = self._possible.get(key, frozenset()) - {value}
         if remaining:
             self._possible[key] = remaining

@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from cluster.api.http_client import LocalApiClient
 from cluster.facts import FaultHealed, FaultInjected
-from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind
@@ -30,14 +30,14 @@ from cluster.values.members import Address, NodeId, natural_order
 
 
 async def set_cuts(
-    http_address: Address, before: frozenset[NodeId], wanted: frozenset[NodeId]
+    http_address: Address, current_peers: frozenset[NodeId], wanted_peers: frozenset[NodeId]
 ) -> None:
-    """Update the set of peers that a node cannot communicate with. `before` is the current set, and
-    `wanted` is the new set.
+    """Update the set of peers that a node cannot communicate with. `current_peers` is the current set, and
+    `wanted_peers` is the new set.
     """
-    if healed := before - wanted:
+    if healed := current_peers - wanted_peers:
         await _fault(http_address, "heal", peers=sorted(healed))
-    if severed := wanted - before:
+    if severed := wanted_peers - current_peers:
         await _fault(http_address, "cut", peers=sorted(severed))
 
 
@@ -76,7 +76,7 @@ class LinkCut(Struct, frozen=True):
     side: frozenset[NodeId]
     others: frozenset[NodeId] = frozenset()
 
-    def severs(self, a: NodeId, b: NodeId) -> bool:
+    def separates(self, a: NodeId, b: NodeId) -> bool:
         if self.others:
             return (a in self.side and b in self.others) or (b in self.side and a in self.others)
         return (a in self.side) != (b in self.side)
@@ -97,15 +97,15 @@ class LinkCuts:
         if cut in self.acts:
             self.acts.remove(cut)
 
-    def severed(self, name: NodeId, names: Iterable[NodeId]) -> frozenset[NodeId]:
+    def nodes_cut_off_from(self, name: NodeId, names: Iterable[NodeId]) -> frozenset[NodeId]:
         """Return the nodes among `names` that are cut off from the node `name`."""
         return frozenset(
             other
             for other in names
-            if other != name and any(cut.severs(name, other) for cut in self.acts)
+            if other != name and any(cut.separates(name, other) for cut in self.acts)
         )
 
-    def isolation_of(self, name: NodeId) -> LinkCut | None:
+    def find_isolating_cut(self, name: NodeId) -> LinkCut | None:
         """Return the cut that isolates the node `name`, or None if it is not isolated."""
         isolation = LinkCut("isolate", frozenset((name,)))
         return isolation if isolation in self.acts else None
@@ -116,7 +116,7 @@ NO_LOSS_MESSAGE: Final = (
 )
 
 
-def loss_at_each_end(percent: int) -> float:
+def loss_fraction_per_endpoint(percent: int) -> float:
     """Return the fraction of packets that each end of a link must drop, so that `percent` of them
     are lost in total. Both the sender and the receiver drop packets.
     """
@@ -124,7 +124,7 @@ def loss_at_each_end(percent: int) -> float:
 
 
 class LabLinks:
-    def __init__(self, nodes: LabNodes, facts: LabFacts, undo_stack: UndoStack) -> None:
+    def __init__(self, nodes: LabNodes, facts: LabFactEmitter, undo_stack: UndoStack) -> None:
         self._nodes = nodes
         self._facts = facts
         self._undo_stack = undo_stack
@@ -138,7 +138,7 @@ class LabLinks:
         """
 
     def is_isolated(self, name: NodeId) -> bool:
-        return self._cuts.isolation_of(name) is not None
+        return self._cuts.find_isolating_cut(name) is not None
 
     async def isolate(self, name: NodeId) -> str:
         """Cut all links between a node and its peers. Clients can still reach the node."""
@@ -171,7 +171,7 @@ class LabLinks:
         if name is None:
             cuts = list(self._cuts.acts)
         else:
-            isolation = self._cuts.isolation_of(name)
+            isolation = self._cuts.find_isolating_cut(name)
             cuts = [isolation] if isolation is not None else []
         if not cuts:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
@@ -203,10 +203,12 @@ class LabLinks:
                 f"Packet loss is already {percent} %." if percent else NO_LOSS_MESSAGE,
                 kind="loss-unchanged",
             )
-        message = await self._lose(percent)
+        message = await self._apply_packet_loss(percent)
         if not before:
             undo_step = UndoStep(
-                "stop the packet loss", lambda: self._lose(0), lambda: self._loss_percent > 0
+                "stop the packet loss",
+                lambda: self._apply_packet_loss(0),
+                lambda: self._loss_percent > 0,
             )
             self._undo_stack.push(undo_step)
         return message
@@ -223,11 +225,11 @@ class LabLinks:
                 f"{name} has no injected delay. To add a delay, specify a duration, such as 1 s.",
                 kind="not-delayed",
             )
-        message = await self._slow(name, delay_ms)
+        message = await self._apply_packet_delay(name, delay_ms)
         if delay_ms:
             undo_step = UndoStep(
                 f"remove the delay of {name}",
-                lambda: self._slow(name, 0),
+                lambda: self._apply_packet_delay(name, 0),
                 lambda: name in self._delays_ms,
             )
             self._undo_stack.push(undo_step)
@@ -240,31 +242,31 @@ class LabLinks:
         raises the error.
         """
         async with self._update_lock:
-            await self._sync_nodes(require_all=require_all)
+            await self._send_faults_to_nodes(require_all=require_all)
 
-    async def _sync_nodes(self, *, require_all: bool) -> None:
+    async def _send_faults_to_nodes(self, *, require_all: bool) -> None:
         names = self._nodes.names()
-        loss_fraction = loss_at_each_end(self._loss_percent)
+        loss_fraction = loss_fraction_per_endpoint(self._loss_percent)
         updates = [
             (node, wanted)
             for node in self._nodes.running()
             if (node.cut_peers, node.loss_fraction, node.delay_ms)
             != (
                 wanted := (
-                    self._cuts.severed(node.name, names),
+                    self._cuts.nodes_cut_off_from(node.name, names),
                     loss_fraction,
                     self._delays_ms.get(node.name, 0),
                 )
             )
         ]
         results = await asyncio.gather(
-            *(_update_node(node, *wanted) for node, wanted in updates), return_exceptions=True
+            *(_sync_node_faults(node, *wanted) for node, wanted in updates), return_exceptions=True
         )
         failures = [result for result in results if isinstance(result, BaseException)]
         if failures and (require_all or len(failures) == len(updates)):
             raise failures[0]
 
-    async def _lose(self, percent: int) -> str:
+    async def _apply_packet_loss(self, percent: int) -> str:
         before, self._loss_percent = self._loss_percent, percent
         names = self._nodes.names()
         if not before:  # Emit the cause before its effects.
@@ -281,7 +283,7 @@ class LabLinks:
                     self._facts.emit(FaultHealed("loss", name))
         return f"Packet loss is now {percent} %." if percent else "Packet loss was stopped."
 
-    async def _slow(self, name: NodeId, delay_ms: int) -> str:
+    async def _apply_packet_delay(self, name: NodeId, delay_ms: int) -> str:
         before = self._delays_ms.pop(name, 0)
         if delay_ms:
             self._delays_ms[name] = delay_ms
@@ -303,12 +305,12 @@ class LabLinks:
     async def _cut(self, cut: LinkCut, message: str) -> str:
         if not self._cuts.add(cut):
             raise LabError("Those links are already cut. Heal them first.", kind="already-cut")
-        self._facts.emit(FaultInjected(cut.kind, *self._ends(cut)))
+        self._facts.emit(FaultInjected(cut.kind, *self._cut_endpoints(cut)))
         try:
             await self.sync_faults()
         except LabError:
             self._cuts.remove(cut)
-            self._facts.emit(FaultHealed(cut.kind, *self._ends(cut)))
+            self._facts.emit(FaultHealed(cut.kind, *self._cut_endpoints(cut)))
             raise
         self._undo_stack.push(
             UndoStep(
@@ -329,17 +331,17 @@ class LabLinks:
                 self._cuts.add(active_cut)  # Allow the heal to be retried.
             raise
         for active_cut in cuts:
-            self._facts.emit(FaultHealed(active_cut.kind, *self._ends(active_cut)))
+            self._facts.emit(FaultHealed(active_cut.kind, *self._cut_endpoints(active_cut)))
         return "The links were healed."
 
     async def _restore_cuts(self, cuts: list[LinkCut]) -> str:
         for active_cut in cuts:
             self._cuts.add(active_cut)
-            self._facts.emit(FaultInjected(active_cut.kind, *self._ends(active_cut)))
+            self._facts.emit(FaultInjected(active_cut.kind, *self._cut_endpoints(active_cut)))
         await self.sync_faults()
         return "The links were cut again."
 
-    def _ends(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
+    def _cut_endpoints(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
         """Return the two sides of a network cut, in the form that its event uses. The result is the
         first node of `cut.side`, and all nodes on the other side.
         """
@@ -348,8 +350,8 @@ class LabLinks:
         return side[0], tuple(others or [n for n in self._nodes.names() if n not in cut.side])
 
 
-async def _update_node(
-    node: LabNode, severed: frozenset[NodeId], loss_fraction: float, delay_ms: int
+async def _sync_node_faults(
+    node: LabNode, blocked_peers: frozenset[NodeId], loss_fraction: float, delay_ms: int
 ) -> None:
     """Bring one node's injected network faults up to date. Only the changed settings are sent, and
     they are recorded in `node`.
@@ -363,6 +365,6 @@ async def _update_node(
     if node.delay_ms != delay_ms:
         await set_delay(node.http_address, delay_ms)
         node.delay_ms = delay_ms
-    if node.cut_peers != severed:
-        await set_cuts(node.http_address, node.cut_peers, severed)
-        node.cut_peers = severed
+    if node.cut_peers != blocked_peers:
+        await set_cuts(node.http_address, node.cut_peers, blocked_peers)
+        node.cut_peers = blocked_peers

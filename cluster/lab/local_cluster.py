@@ -22,7 +22,7 @@ from cluster.client.failover import RETRY_FOR_S, TIMEOUT_S
 from cluster.client.sync_client import Client
 from cluster.config import ArchitectureName
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ class LocalCluster:
             log=os.path.abspath(log) if log else "",
         )
         try:
-            self._lab = Lab(options, LabFacts(lambda _fact: None))
+            self._lab = Lab(options, LabFactEmitter(lambda _fact: None))
         except LabError as error:
             raise ClusterError(str(error), error.kind) from None
         self._pid = os.getpid()

@@ -24,7 +24,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.api.http_client import HttpApiError
-from cluster.client.forking import hide_from_children
+from cluster.client.forking import disable_after_fork
 from cluster.config import ArchitectureConfig, RingConfig
 from cluster.lab.fork_server import ForkServer, can_fork
 from cluster.lab.lab_facts import LabError
@@ -71,7 +71,7 @@ class CleanupProcess:
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
         assert self._process.stdin is not None
-        hide_from_children(self._process.stdin)
+        disable_after_fork(self._process.stdin)
 
     @property
     def pid(self) -> int:
@@ -142,7 +142,7 @@ class NodeStart(Struct, frozen=True):
     rooms: str = ""
     """Value of the node's `--rooms` option."""
 
-    def command(self) -> list[str]:
+    def command_line(self) -> list[str]:
         """Return the node's command line. The `-P` option prevents Python from importing a
         `cluster` package from the working directory.
         """
@@ -207,20 +207,20 @@ class NodeProcess:
         """Kill the process with SIGKILL, so that it neither leaves the cluster nor flushes its
         writes.
         """
-        self._signal(signal.SIGKILL)
+        self._send_signal(signal.SIGKILL)
 
     def pause(self) -> None:
         """Suspend the process with SIGSTOP."""
-        self._signal(signal.SIGSTOP)
+        self._send_signal(signal.SIGSTOP)
         self.paused = True
 
     def resume(self) -> None:
-        self._signal(signal.SIGCONT)
+        self._send_signal(signal.SIGCONT)
         self.paused = False
 
     def terminate(self) -> None:
         """Send SIGTERM, which makes the node leave the cluster gracefully."""
-        self._signal(signal.SIGTERM)
+        self._send_signal(signal.SIGTERM)
 
     async def wait(self) -> str:
         """Wait for the process to exit, and return a description of why it exited. The description
@@ -236,8 +236,8 @@ class NodeProcess:
             return self.failure.detail
         return lines[-1].removeprefix("masterless: ") if lines else exit_status
 
-    def _signal(self, number: int) -> None:
-        send_signal(self._process, number)
+    def _send_signal(self, signal_number: int) -> None:
+        send_signal(self._process, signal_number)
 
 
 def node_environment() -> dict[str, str]:
@@ -256,7 +256,7 @@ def new_fork_server() -> ForkServer | None:
     return ForkServer(node_environment()) if can_fork() else None
 
 
-async def _keep_tail(stream: asyncio.StreamReader) -> deque[str]:
+async def _read_last_lines(stream: asyncio.StreamReader) -> deque[str]:
     lines: deque[str] = deque(maxlen=LINES_KEPT)
     while True:
         try:
@@ -270,14 +270,14 @@ async def _keep_tail(stream: asyncio.StreamReader) -> deque[str]:
 
 
 async def start_node(
-    start: NodeStart, register: Callable[[int], None], server: ForkServer | None = None
+    launch: NodeStart, register_pid: Callable[[int], None], server: ForkServer | None = None
 ) -> NodeProcess:
     """Start a node and wait for its ready line. If that fails, kill the process and raise an error.
 
-    `register` is called with the PID before cancellation can interrupt this function. Passing a
+    `register_pid` is called with the PID before cancellation can interrupt this function. Passing a
     fork `server` makes the start much faster.
     """
-    command = [*start.command(), "--json-errors"]
+    command = [*launch.command_line(), "--json-errors"]
     process = await server.start(command, LINE_BYTES_MAX) if server is not None else None
     if process is None:
         process = await asyncio.create_subprocess_exec(
@@ -289,10 +289,10 @@ async def start_node(
             env=node_environment(),
             limit=LINE_BYTES_MAX,
         )
-    register(process.pid)
+    register_pid(process.pid)
     assert process.stdout is not None
     assert process.stderr is not None
-    errors = asyncio.get_running_loop().create_task(_keep_tail(process.stderr))
+    errors = asyncio.get_running_loop().create_task(_read_last_lines(process.stderr))
     line = b""
     try:
         async with asyncio.timeout(READY_WITHIN_S):
@@ -309,13 +309,13 @@ async def start_node(
         await kill_child(process)
         lines = await errors
         if failure := _decode_failure(line):
-            raise LabError(_start_failure_message(start, failure.detail), kind=failure.error)
+            raise LabError(_start_failure_message(launch, failure.detail), kind=failure.error)
         last_line = lines[-1] if lines else ""
         if missing := re.match(r"ModuleNotFoundError: No module named '([\w.]+)'", last_line):
             # The CLI explains how to install it.
             raise ModuleNotFoundError(missing[0], name=missing[1])
         raise LabError(
-            _start_failure_message(start, last_line.removeprefix("masterless: ")),
+            _start_failure_message(launch, last_line.removeprefix("masterless: ")),
             kind="not-started",
         )
     return NodeProcess(process, ready, errors, process.stdout)
@@ -328,11 +328,11 @@ def _decode_failure(line: bytes) -> NodeFailure | None:
         return None
 
 
-def _start_failure_message(start: NodeStart, last_line: str) -> str:
+def _start_failure_message(launch: NodeStart, last_line: str) -> str:
     if last_line:
-        return f"{start.name} did not start: {last_line}"
+        return f"{launch.name} did not start: {last_line}"
     return (
-        f"{start.name} did not start within {READY_WITHIN_S:.0f} s. Check whether this machine "
+        f"{launch.name} did not start within {READY_WITHIN_S:.0f} s. Check whether this machine "
         "is overloaded."
     )
 
@@ -413,7 +413,7 @@ class LabNodes:
         node = self._by_name[name] = LabNode(name, self.root / name)
         return node
 
-    def drop(self, node: LabNode) -> None:
+    def remove_node(self, node: LabNode) -> None:
         """Remove the entry of a node that failed to start."""
         self._by_name.pop(node.name, None)
 

@@ -27,8 +27,8 @@ from cluster.analysis.history import (
 from cluster.analysis.masters import MasterSpan
 from cluster.facts import WorkloadCounted
 from cluster.lab.connections import PlayerConnections, Reading
-from cluster.lab.lab_facts import LabFacts
-from cluster.lab.ledger import AnswerLedger, Audit
+from cluster.lab.lab_facts import LabFactEmitter
+from cluster.lab.ledger import AnswerLedger, LostWriteReport
 from cluster.lab.processes import NodeAddresses
 from cluster.values.members import NodeId
 
@@ -42,7 +42,7 @@ class QuizAnswer(Struct, frozen=True):
     """Whether this answer replaces the player's answer from an earlier round."""
 
 
-class QuizScript:
+class QuizAnswerGenerator:
     """An endless, seeded sequence of quiz answers.
 
     Players in several rooms answer one question after another, and each answer is one key. After
@@ -58,7 +58,7 @@ class QuizScript:
         self._round = 1
         self._waiting: list[tuple[int, int]] = []
 
-    def next(self) -> QuizAnswer:
+    def next_answer(self) -> QuizAnswer:
         if not self._waiting:
             self._question += 1
             if self._question > self._questions:
@@ -163,7 +163,7 @@ class Workload:
     def __init__(
         self,
         options: WorkloadOptions,
-        facts: LabFacts,
+        facts: LabFactEmitter,
         random: Random,
         nodes: Callable[[], Sequence[NodeAddresses]],
         connections: PlayerConnections,
@@ -177,7 +177,7 @@ class Workload:
         self._longest_gap_us = 0
         self._facts = facts
         self._random = random
-        self._quiz = QuizScript(Random(random.getrandbits(64)), options.keys_max)
+        self._quiz = QuizAnswerGenerator(Random(random.getrandbits(64)), options.keys_max)
         self._nodes = nodes
         self._player_connections = connections
         self._turn = 0
@@ -210,19 +210,19 @@ class Workload:
         while self._tasks:
             await asyncio.wait(self._tasks)
 
-    def watch_gap(self) -> None:
+    def start_measuring_ack_gap(self) -> None:
         """Start measuring the longest gap between acknowledgements."""
         self._last_ack = self._facts.now()
         self._longest_gap_us = 0
 
-    def longest_gap_us(self) -> int:
-        """Return the longest time without an acknowledged write since `watch_gap` was called."""
+    def longest_ack_gap_us(self) -> int:
+        """Return the longest time without an acknowledged write since `start_measuring_ack_gap` was called."""
         return max(self._longest_gap_us, self._facts.now() - self._last_ack)
 
     # --- operations ------------------------------------------------------------------------------
 
     async def _pace(self) -> None:
-        self.watch_gap()
+        self.start_measuring_ack_gap()
         period_us = 1_000_000 / self.options.answers_per_s * (1 - self.options.reads_share)
         # Limit the catch-up after this process was paused. A burst would exceed `in_flight_max`,
         # and the resulting failures would be attributed to the cluster.
@@ -236,11 +236,13 @@ class Workload:
             if len(self._tasks) >= self.options.in_flight_max:
                 self._attempts += 1
                 self.failed += 1
-                self._end(self.history.begin_operation("write", "", now), "failed")
+                self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue
             reads = len(self.ledger) > 0 and self._random.random() < self.options.reads_share
             operation = (
-                self._look_up(self.ledger.any(self._random)) if reads else self._write_answer()
+                self._look_up(self.ledger.random_key(self._random))
+                if reads
+                else self._write_answer()
             )
             task = self._spawn(operation)
             self._tasks.add(task)
@@ -250,16 +252,16 @@ class Workload:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
         remaining = iter(range(count))
 
-        async def player() -> None:
+        async def write_next_answers() -> None:
             for _ in remaining:
                 await self._write_answer()
 
-        await asyncio.gather(*(player() for _ in range(concurrency)))
+        await asyncio.gather(*(write_next_answers() for _ in range(concurrency)))
 
     async def _write_answer(self) -> None:
-        answer = self._quiz.next()
-        self.ledger.attempted(answer.key, answer.value)
-        before = await self._recorded_read(answer.key) if answer.overwrites else None
+        answer = self._quiz.next_answer()
+        self.ledger.record_attempt(answer.key, answer.value)
+        before = await self._read_and_log_history(answer.key) if answer.overwrites else None
         read, context = (before.values, before.context) if before is not None else ((), {})
         operation = self.history.begin_operation(
             "write", answer.key, self._facts.now(), answer.value, read
@@ -270,9 +272,9 @@ class Workload:
                 operation.node = node.name
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
                 if result == "acknowledged":
-                    self._acknowledge(answer)
+                    self._record_acknowledged(answer)
                     operation.retried = outcome_unknown
-                    self._end(operation, "ok")
+                    self._end_operation(operation, "ok")
                     return
                 self._failed_at[node.name] = self._facts.now()
                 outcome_unknown = outcome_unknown or result == "maybe"
@@ -280,14 +282,14 @@ class Workload:
             self.maybe += 1
             raise
         self._attempts += 1
-        self._end(operation, "maybe" if outcome_unknown else "failed")
+        self._end_operation(operation, "maybe" if outcome_unknown else "failed")
         if outcome_unknown:
             self.maybe += 1
         else:
             self.failed += 1
             self.ledger.refused(answer.key, answer.value)
 
-    def _acknowledge(self, answer: QuizAnswer) -> None:
+    def _record_acknowledged(self, answer: QuizAnswer) -> None:
         now = self._facts.now()
         self._longest_gap_us = max(self._longest_gap_us, now - self._last_ack)
         self._last_ack = now
@@ -297,20 +299,20 @@ class Workload:
         self.ledger.acknowledged(answer.key, answer.value)
 
     async def _look_up(self, key: str) -> None:
-        reading = await self._recorded_read(key)
+        reading = await self._read_and_log_history(key)
         self._attempts += 1
         if reading is None:
             self.failed += 1
         else:
             self._successes += 1
 
-    async def _recorded_read(self, key: str) -> Reading | None:
+    async def _read_and_log_history(self, key: str) -> Reading | None:
         operation = self.history.begin_operation("read", key, self._facts.now())
         reading = await self._read(key, operation)
         if reading is None:
-            self._end(operation, "failed")
+            self._end_operation(operation, "failed")
         else:
-            self._end(operation, "ok", reading.values)
+            self._end_operation(operation, "ok", reading.values)
         return reading
 
     async def _read(self, key: str, operation: ClientOperation | None = None) -> Reading | None:
@@ -323,7 +325,7 @@ class Workload:
             self._failed_at[node.name] = self._facts.now()
         return None
 
-    def _end(
+    def _end_operation(
         self, operation: ClientOperation, outcome: OperationOutcome, values: Iterable[bytes] = ()
     ) -> None:
         now = self._facts.now()
@@ -379,21 +381,21 @@ class Workload:
 
     # --- auditing --------------------------------------------------------------------------------
 
-    async def audit(self, sample: int = 0) -> Audit:
-        """Verify acknowledged answers with quorum reads. Check `sample` answers, or all answers if
-        `sample` is 0.
+    async def check_lost_writes(self, sample_size: int = 0) -> LostWriteReport:
+        """Verify acknowledged answers with quorum reads. Check `sample_size` answers, or all answers if
+        `sample_size` is 0.
 
         Concurrent writes are taken into account.
         """
         keys = self.ledger.keys()
-        if 0 < sample < len(keys):
-            keys = self._random.sample(keys, sample)
+        if 0 < sample_size < len(keys):
+            keys = self._random.sample(keys, sample_size)
         self.history.final = {}
         missing: list[str] = []
         unanswered: list[str] = []
         waiting = iter(keys)
 
-        async def reader() -> None:
+        async def verify_next_keys() -> None:
             for key in waiting:
                 before = self.ledger.acceptable_values(key)
                 reading = await self._read_with_retries(key)
@@ -404,8 +406,8 @@ class Workload:
                 if not set(reading.values) & (before | self.ledger.acceptable_values(key)):
                     missing.append(key)
 
-        await asyncio.gather(*(reader() for _ in range(self.options.audit_parallel)))
-        audit = Audit(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
+        await asyncio.gather(*(verify_next_keys() for _ in range(self.options.audit_parallel)))
+        audit = LostWriteReport(len(keys), tuple(sorted(missing)), tuple(sorted(unanswered)))
         self._audited = audit.checked
         self._unreadable = len(audit.unreadable)
         self._audits += 1

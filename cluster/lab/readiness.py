@@ -16,7 +16,7 @@ from cluster.facts import SnapshotTaken
 from cluster.lab.processes import (
     LabNodes,
 )
-from cluster.lab.progress import Progress
+from cluster.lab.progress import TransferProgress
 from cluster.store.ring import build_layout
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, MemberState, NodeId
@@ -77,20 +77,20 @@ async def has_no_hints(http_address: Address) -> bool:
     return snapshot is not None and not any(depth.count for depth in snapshot.hints)
 
 
-async def wait_for_all(
+async def wait_until_checks_pass(
     nodes: LabNodes, checks: Callable[[], Iterable[Awaitable[bool]]], timeout_ns: int
 ) -> bool:
     """Repeat the checks until all of them pass. Return False if no data has moved between the
     nodes for `timeout_ns`.
     """
-    progress = Progress()
+    progress = TransferProgress()
     advanced_at = sampled_at = monotonic_ns()
     while not all(await asyncio.gather(*checks())):
         if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
             requests = (_snapshot(node.http_address) for node in nodes.running())
             snapshots = await asyncio.gather(*requests)
             sampled_at = monotonic_ns()
-            if progress.advanced(filter(None, snapshots)):
+            if progress.update_and_check_progress(filter(None, snapshots)):
                 advanced_at = sampled_at
             elif sampled_at - advanced_at >= timeout_ns:
                 return False

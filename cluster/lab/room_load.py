@@ -53,7 +53,7 @@ class RoomsOptions(Struct, frozen=True):
     """Maximum number of concurrent messages. Messages beyond the limit are skipped."""
 
 
-class RoomPlayers:
+class QuizRoomWorkload:
     """The simulated hosts and players of all quiz rooms. `nodes` returns the current node
     addresses.
 
@@ -96,7 +96,7 @@ class RoomPlayers:
     async def _run(self) -> None:
         semaphore = asyncio.Semaphore(self.options.concurrent_opens)
 
-        async def open_one(room: str) -> None:
+        async def open_room(room: str) -> None:
             async with semaphore:
                 # Opening a room is idempotent, so it is safe to retry.
                 for _ in range(self.options.open_attempts_max):
@@ -106,7 +106,7 @@ class RoomPlayers:
                     await asyncio.sleep(OPEN_AGAIN_S)
 
         names = [f"room-{number}" for number in range(1, self.options.rooms + 1)]
-        await asyncio.gather(*map(open_one, names))
+        await asyncio.gather(*map(open_room, names))
         pause = 1 / self.options.answers_per_s
         while self._questions:
             await asyncio.sleep(pause)
@@ -143,14 +143,15 @@ class RoomPlayers:
     async def crash(self, room: str) -> None:
         await self._send(RoomRequest(room, "call", _encode({"crash": {}})))
 
-    async def quiz(self, room: str, keep: Keep) -> int:
-        """Open a quiz room, submit answers to it, and return how many were acknowledged. `keep`
+    async def run_quiz_room(self, room: str, durability: Keep) -> int:
+        """Open a quiz room, submit answers to it, and return how many were acknowledged. `durability`
         specifies how the room's state is preserved if its node fails.
 
         Raise `LabError` if the room doesn't respond.
         """
         replies = [
-            await self._request_with_retries(request) for request in short.short_quiz(room, keep)
+            await self._request_with_retries(request)
+            for request in short.short_quiz(room, durability)
         ]
         return sum(map(short.is_answer_counted, replies))
 
@@ -163,7 +164,7 @@ class RoomPlayers:
     async def _request_with_retries(self, request: RoomRequest) -> bytes:
         """Retry a request until the room replies. Raise `LabError` after `openings_max` attempts."""
         for _ in range(self.options.open_attempts_max):
-            response = await self._try_nodes(request)
+            response = await self._try_each_node(request)
             if isinstance(response, RoomResponse):
                 return response.reply
             await asyncio.sleep(OPEN_AGAIN_S)
@@ -177,9 +178,9 @@ class RoomPlayers:
 
     async def _send(self, request: RoomRequest) -> bool:
         """Send a request, failing over between nodes, and return whether it succeeded."""
-        return isinstance(await self._try_nodes(request), RoomResponse)
+        return isinstance(await self._try_each_node(request), RoomResponse)
 
-    async def _try_nodes(self, request: RoomRequest) -> RoomResponse | None:
+    async def _try_each_node(self, request: RoomRequest) -> RoomResponse | None:
         nodes = list(self._nodes())
         self._random.shuffle(nodes)
         write_id, began_ns = WriteId(os.urandom(ID_BYTES)), time.monotonic_ns()
@@ -189,9 +190,9 @@ class RoomPlayers:
             attempt = replace(
                 request, write_id=write_id.repeated(age_us) if is_repeat else write_id
             )
-            response: RoomResponse | Refusal = await self._connections.to(
+            response: RoomResponse | Refusal = await self._connections.connection_to(
                 node.name, node.gossip
-            ).room(attempt)
+            ).send_room_request(attempt)
             if isinstance(response, RoomResponse):
                 return response
             if response.status < 500:

@@ -35,14 +35,14 @@ class UndoStack:
 
     def label(self) -> str:
         """Return the label of the step that `pop` would return, or "" if there is none."""
-        self._drop_stale()
+        self._drop_stale_steps()
         return self._inverses[-1].label if self._inverses else ""
 
     def pop(self) -> UndoStep | None:
         """Remove and return the latest step that still applies, or None if there is none."""
-        self._drop_stale()
+        self._drop_stale_steps()
         return self._inverses.pop() if self._inverses else None
 
-    def _drop_stale(self) -> None:
+    def _drop_stale_steps(self) -> None:
         while self._inverses and not self._inverses[-1].applies():
             self._inverses.pop()

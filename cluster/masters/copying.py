@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 from cluster.config import ArchitectureConfig, Config
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
 from cluster.facts import WritesDiscarded
-from cluster.masters.replication import is_stamped, stamp_of
+from cluster.masters.replication import is_stamped, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     Accept,
@@ -91,7 +91,7 @@ class CopyReader:
             body = CopyRequest(self.number, self._term, self.partition, self._after)
             self._out.send(self.holder, self._members.address(self.holder), "stream", body)
 
-    def retry_timed_out(self) -> None:
+    def retry_timed_out_page(self) -> None:
         """Request the current page again if it has timed out."""
         if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
             self.request_page()
@@ -146,20 +146,20 @@ class MasterCopy:
         reported.
         """
 
-    def follow(self, master: NodeId, term: int) -> None:
+    def follow_master(self, master: NodeId, term: int) -> None:
         self.master, self.term = master, term
-        self._copy_all()
+        self._start_full_sync()
 
     def leave(self) -> None:
         """Stop following the master."""
         self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
 
-    def copy_again(self) -> None:
+    def restart_full_sync(self) -> None:
         """Copy all data from the master again, because the local copy may be incomplete."""
         if self.master:
-            self._copy_all()
+            self._start_full_sync()
 
-    def _copy_all(self) -> None:
+    def _start_full_sync(self) -> None:
         self._received_seq, self.durable, self._discarded = -1, 0, 0
         self._number += 1
         number = self._number
@@ -173,16 +173,18 @@ class MasterCopy:
         )
         self._reader.request_page()
 
-    def heartbeat(self, seq: int) -> None:
+    def on_heartbeat(self, seq: int) -> None:
         """Handle a heartbeat from the master. `seq` is the master's number of writes. If this node
         has received fewer writes, it copies all data again.
         """
         if self._reader is not None:
-            self._reader.retry_timed_out()
+            self._reader.retry_timed_out_page()
         elif self._received_seq < seq:
-            self._copy_all()
+            self._start_full_sync()
 
-    def accept(self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnDisk) -> None:
+    def store_replicated_write(
+        self, body: Accept, extra_writes: tuple[DiskWrite, ...], callback: OnDisk
+    ) -> None:
         """Store a write that the master has replicated to this node, and then call
         `callback`. `extra_writes` has additional disk writes to store at the same time.
         """
@@ -191,14 +193,14 @@ class MasterCopy:
             return  # An invalid write gets no response.
         existing = self._records.load(body.partition, body.key)
         writes = extra_writes
-        if existing is None or stamp_of(existing.versions) < stamp_of(body.versions):
+        if existing is None or write_stamp_of(existing.versions) < write_stamp_of(body.versions):
             writes = (PutRecord(body.partition, body.key, Record(body.versions)), *extra_writes)
-        elif stamp_of(existing.versions) == stamp_of(body.versions):
+        elif write_stamp_of(existing.versions) == write_stamp_of(body.versions):
             repeated = with_receipts(existing.versions, body.versions.receipts)
             writes = (PutRecord(body.partition, body.key, Record(repeated)), *extra_writes)
         if self._received_seq >= 0 and body.seq > self._received_seq:
             if body.seq > self._received_seq + 1:
-                self._copy_all()
+                self._start_full_sync()
             else:
                 self._received_seq = body.seq
         number, received_seq = self._number, self._received_seq
@@ -207,7 +209,7 @@ class MasterCopy:
             if not error and number == self._number and self._reader is None:
                 self.durable = max(self.durable, received_seq)
             elif error and number == self._number:
-                self._copy_all()
+                self._start_full_sync()
             callback(error)
 
         self._out.persist(writes, on_stored)
@@ -238,7 +240,7 @@ class MasterCopy:
             if number != self._number:
                 return
             if error:
-                self._copy_all()
+                self._start_full_sync()
             elif last:
                 self.durable = max(self.durable, received_seq)
 
@@ -248,8 +250,8 @@ class MasterCopy:
         current_term = (self.term, self.master)
         local_copy = scan_partition(self._out.config, self._records, partition)
         for key, local_versions in local_copy.items():
-            local_stamp = stamp_of(local_versions)
-            master_stamp = stamp_of(copy[key]) if key in copy else None
+            local_stamp = write_stamp_of(local_versions)
+            master_stamp = write_stamp_of(copy[key]) if key in copy else None
             if master_stamp == local_stamp:
                 copy[key] = with_receipts(local_versions, copy[key].receipts)
                 if copy[key] == local_versions:
@@ -267,6 +269,6 @@ class MasterCopy:
             yield PutRecord(partition, key, Record(versions))
 
     @property
-    def copying(self) -> bool:
+    def is_full_sync_running(self) -> bool:
         """Whether a full copy is in progress."""
         return self._reader is not None

@@ -27,7 +27,7 @@ Quorum = Literal["majority", "founding", "unanimous"]
 """The rule under which a candidate has enough votes."""
 
 
-class _Promise(msgspec.Struct, frozen=True, array_like=True):
+class _DurableVoteState(msgspec.Struct, frozen=True, array_like=True):
     """A node's durable election state."""
 
     term: int = 0
@@ -59,7 +59,7 @@ class Election:
         self._members = members
         self._founders = members.founders
         self._records = records
-        self._promise = _Promise()
+        self._promise = _DurableVoteState()
         self._durable_term = 0
         self._write_refused = False
         self.intact_on_disk = False
@@ -89,12 +89,12 @@ class Election:
         """The fixed majority of founders that must all vote to found the cluster."""
         self._bits = {name: 1 << index for index, name in enumerate(names[:_MASK_BITS])}
 
-    def load(self) -> _Promise:
+    def load(self) -> _DurableVoteState:
         """Return the stored state, or the initial state if there is none."""
         blob = self._records.meta(_STATE_KEY)
         try:
             if blob:
-                return msgspec.msgpack.decode(blob, type=_Promise)
+                return msgspec.msgpack.decode(blob, type=_DurableVoteState)
         except UNDECODABLE:
             pass  # An unreadable state is treated like a new disk.
         return self._promise
@@ -109,12 +109,12 @@ class Election:
     # --- persistent state ---------------------------------------------------------------------
 
     @property
-    def promised(self) -> int:
+    def voted_term(self) -> int:
         """The term of this node's latest vote."""
         return self._promise.term
 
     @property
-    def to(self) -> NodeId:
+    def voted_candidate(self) -> NodeId:
         """The candidate that received this node's latest vote."""
         return self._promise.to
 
@@ -131,7 +131,7 @@ class Election:
         return self._promise.origin
 
     @property
-    def enrolled(self) -> int:
+    def synced_voters_mask(self) -> int:
         """Bit mask of the voters that are known to have stored a complete copy of the data (see
         `Heartbeat.enrolled`).
         """
@@ -153,7 +153,7 @@ class Election:
             return "restored"
         return "voter" if self._promise.intact else "empty"
 
-    def voted_for(self, master: NodeId) -> bool:
+    def has_voted_for(self, master: NodeId) -> bool:
         """Return whether this node's latest vote was for `master`. A vote from before the last
         restart doesn't count.
         """
@@ -165,26 +165,26 @@ class Election:
         The node must be sure that it hasn't voted in a later term. A node whose disk was wiped
         could have forgotten such a vote.
         """
-        return self._promise.intact or self.voted_for(master)
+        return self._promise.intact or self.has_voted_for(master)
 
-    def has_other_origin(self, origin: int) -> bool:
-        """Return whether the cluster ID `origin` conflicts with the ID of this node's data.
+    def has_other_cluster_id(self, cluster_id: int) -> bool:
+        """Return whether the cluster ID `cluster_id` conflicts with the ID of this node's data.
 
         Different IDs mean that the two clusters were created separately. That is a conflict only if
         this node's cluster has already served requests.
         """
-        return self._promise.served and 0 != self._promise.origin != origin != 0
+        return self._promise.served and 0 != self._promise.origin != cluster_id != 0
 
-    def replace_origin(self, origin: int) -> None:
-        """Adopt the current master's cluster ID, `origin`, if this node has a different one.
+    def adopt_cluster_id(self, cluster_id: int) -> None:
+        """Adopt the current master's cluster ID, `cluster_id`, if this node has a different one.
 
         This applies when the node's data comes from a separately created cluster that never served
         requests.
         """
-        if 0 != self._promise.origin != origin != 0:
-            self._save(replace(self._promise, origin=origin))
+        if 0 != self._promise.origin != cluster_id != 0:
+            self._save(replace(self._promise, origin=cluster_id))
 
-    def mark_damaged(self) -> None:
+    def mark_disk_corrupt(self) -> None:
         """Record that this node's disk is corrupt. The node can't vote again until it has copied a
         master's data.
         """
@@ -192,25 +192,27 @@ class Election:
         if not self._promise.lost:
             self._save(replace(self._promise, lost=True))
 
-    def mark_intact(self, origin: int = 0) -> None:
-        """Record that this node has a complete copy of a master's data. `origin` is the ID of the
+    def mark_copy_complete(self, cluster_id: int = 0) -> None:
+        """Record that this node has a complete copy of a master's data. `cluster_id` is the ID of the
         cluster that the data comes from.
         """
         self.current = True
-        origin = origin or self._promise.origin
-        promise = replace(self._promise, intact=True, lost=False, restored=False, origin=origin)
+        cluster_id = cluster_id or self._promise.origin
+        promise = replace(self._promise, intact=True, lost=False, restored=False, origin=cluster_id)
         if promise != self._promise:
             self._save(promise)
 
-    def mark_served(self, enrolled: int = 0) -> None:
+    def mark_served(self, synced_voters_mask: int = 0) -> None:
         """Record that a master has served requests.
 
-        `enrolled` is a bit mask of voters that have stored a complete copy of the data. These
+        `synced_voters_mask` is a bit mask of voters that have stored a complete copy of the data. These
         voters are added to the stored mask.
         """
         promise = self._promise
-        if not promise.served or enrolled & ~promise.enrolled:
-            self._save(replace(promise, served=True, enrolled=promise.enrolled | enrolled))
+        if not promise.served or synced_voters_mask & ~promise.enrolled:
+            self._save(
+                replace(promise, served=True, enrolled=promise.enrolled | synced_voters_mask)
+            )
 
     def mask_of(self, names: Iterable[NodeId]) -> int:
         """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
@@ -226,29 +228,31 @@ class Election:
             return ()
         return (PutMeta(_STATE_KEY, msgspec.msgpack.encode(self._promise)),)
 
-    def retry_refused_write(self) -> None:
+    def retry_failed_save(self) -> None:
         """Persist the election state again if the previous write failed."""
         if self._write_refused:
             self._save(self._promise)
 
-    def _save(self, promise: _Promise, callback: Callable[[], None] | None = None) -> None:
-        self._promise, self._write_refused = promise, False
-        self._founders.established = promise.served
+    def _save(
+        self, vote_state: _DurableVoteState, callback: Callable[[], None] | None = None
+    ) -> None:
+        self._promise, self._write_refused = vote_state, False
+        self._founders.established = vote_state.served
 
         def on_stored(error: str) -> None:
             self._write_refused = bool(error)
             if not error:
-                self._durable_term = max(self._durable_term, promise.term)
-                self.intact_on_disk = promise.intact
+                self._durable_term = max(self._durable_term, vote_state.term)
+                self.intact_on_disk = vote_state.intact
                 if callback is not None:
                     callback()
 
-        self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(promise)),), on_stored)
+        self._out.persist((PutMeta(_STATE_KEY, msgspec.msgpack.encode(vote_state)),), on_stored)
 
     def record_vote(
         self, term: int, to: NodeId, callback: Callable[[], None] | None = None
     ) -> None:
-        """Record a vote for `to` in a new term, and call `callback` once the vote is on disk."""
+        """Record a vote for `voted_candidate` in a new term, and call `callback` once the vote is on disk."""
         self._candidacy = (0, False)
         self._save(replace(self._promise, term=term, to=to), callback)
 
@@ -256,13 +260,13 @@ class Election:
 
     def start_pre_vote(self) -> bool:
         """Start a pre-vote. Return True if this node's own vote is enough to win it."""
-        return self._request_votes(self.promised + 1, pre_vote=True)
+        return self._request_votes(self.voted_term + 1, pre_vote=True)
 
     def start_election(self, callback: Callable[[], None]) -> None:
         """Start an election in a new term. If this node wins with only its own vote, call
         `callback`.
         """
-        term = self._voted_term = self.promised + 1
+        term = self._voted_term = self.voted_term + 1
 
         def on_vote_stored() -> None:
             if (
@@ -281,7 +285,7 @@ class Election:
         self._candidacy, self._candidacy_started_at = (term, pre_vote), self._out.now
         self._votes, self.quorum = {}, None
         self._record_vote(self._out.name, self._make_vote(term, pre_vote=pre_vote, granted=True))
-        if self._decide():
+        if self._try_conclude_election():
             return True
         origin = self._promise.origin if self._promise.served else 0
         request = VoteRequest(term, pre_vote, self._founders.checksum, origin)
@@ -306,16 +310,18 @@ class Election:
         self._record_vote(sender, body)
         if self.quorum is not None:
             return "late" if not body.pre_vote and sender in self.supporters() else "waiting"
-        if not self._decide():
+        if not self._try_conclude_election():
             return "waiting"
         return "could" if body.pre_vote else "elected"
 
-    def wins_by_timeout(self) -> bool:
+    def has_won_after_timeout(self) -> bool:
         """Check the election again after a wait for unresponsive voters. Return True if this node
         can now win without them.
         """
         term, rehearsal = self._candidacy
-        return bool(term) and not rehearsal and self.quorum is None and self._decide()
+        return (
+            bool(term) and not rehearsal and self.quorum is None and self._try_conclude_election()
+        )
 
     def _record_vote(self, name: NodeId, vote: Vote) -> None:
         self._votes[name] = vote
@@ -324,7 +330,7 @@ class Election:
     def _granted_votes(self) -> dict[NodeId, Vote]:
         return {name: vote for name, vote in self._votes.items() if vote.granted}
 
-    def _decide(self) -> bool:
+    def _try_conclude_election(self) -> bool:
         quorum = self._find_quorum()
         _, rehearsal = self._candidacy
         if quorum is None or not (rehearsal or self._has_enough_responses()):
@@ -349,7 +355,7 @@ class Election:
         enrolled = 0
         for vote in self._votes.values():
             enrolled |= vote.enrolled
-        if not enrolled and self.has_served:
+        if not enrolled and self.has_any_master_served:
             enrolled = self.mask_of(self.voters)  # Earlier releases don't track enrollment.
         lost = [
             vote
@@ -403,21 +409,21 @@ class Election:
         return vote.granted and (vote.intact or self.quorum in ("founding", "unanimous"))
 
     @property
-    def has_served(self) -> bool:
+    def has_any_master_served(self) -> bool:
         """Whether this cluster has ever had a master that served requests. The evidence can come
         from this node, a voter or another peer.
         """
         known = self._promise.served or self._founders.peer_established
         return known or any(vote.served for vote in self._votes.values())
 
-    def choose_origin(self) -> int:
+    def choose_cluster_id(self) -> int:
         """Return the cluster ID that the winner of this election should use. The ID identifies the
         cluster whose data the new master continues with.
         """
         known = [(vote.served, vote.origin) for vote in self._votes.values() if vote.origin]
         if known:
             return max(known)[1]
-        return 0 if self.has_served else self._out.epoch
+        return 0 if self.has_any_master_served else self._out.epoch
 
     # --- responding to vote requests ----------------------------------------------------------
 
@@ -439,19 +445,19 @@ class Election:
             self._send_vote(
                 body,
                 sender,
-                granted=eligible and body.term > self.promised and not master_is_recent,
+                granted=eligible and body.term > self.voted_term and not master_is_recent,
             )
             return False
-        if eligible and body.term > self.promised:
+        if eligible and body.term > self.voted_term:
             self._voted_term = body.term
             self.record_vote(body.term, sender, lambda: self._send_vote(body, sender, granted=True))
             return True
-        is_repeat = eligible and (body.term, sender) == (self.promised, self.to)
+        is_repeat = eligible and (body.term, sender) == (self.voted_term, self.voted_candidate)
         self._send_vote(body, sender, granted=is_repeat and not self.unsaved_vote())
         return False
 
     def _send_vote(self, body: VoteRequest, sender: NodeId, *, granted: bool) -> None:
-        if granted and not body.pre_vote and self.promised != body.term:
+        if granted and not body.pre_vote and self.voted_term != body.term:
             granted = False  # This node voted in a later term while this vote was being stored.
         vote = self._make_vote(body.term, pre_vote=body.pre_vote, granted=granted)
         self._out.send(sender, self._members.address(sender), "stream", vote)

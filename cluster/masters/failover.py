@@ -30,7 +30,7 @@ from cluster.messages import (
     Relayed,
 )
 from cluster.outbox import Outbox
-from cluster.store.operations import Operation, Operations
+from cluster.store.operations import OpenOperations, Operation
 from cluster.store.policy import PolicyMessage
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster
@@ -51,7 +51,7 @@ class Failover(ForwardingPolicy):
         out: Outbox,
         members: Membership,
         records: Records,
-        operations: Operations,
+        operations: OpenOperations,
         relays: ForwardedRequests,
     ) -> None:
         self._out = out
@@ -139,7 +139,7 @@ class Failover(ForwardingPolicy):
             self._out.emit(TermEnded(self._writes.term, reason))
         self._master, self._term = master, max(self._term, term)
         self._out.emit(MasterChosen(master, term, reason))
-        self._copy.follow(master, term)
+        self._copy.follow_master(master, term)
 
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         now = self._out.now
@@ -163,13 +163,13 @@ class Failover(ForwardingPolicy):
         elif body.term != self._copy.term:
             self._follow(sender, body.term, f"{sender} started a new term")
         self._last_contact_at = now
-        self._copy.heartbeat(body.seq)
+        self._copy.on_heartbeat(body.seq)
         ack = HeartbeatAck(body.term, self._copy.durable, body.round)
         self._out.send(sender, self._members.address(sender), "stream", ack)
 
     def damaged(self) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""
-        self._copy.copy_again()
+        self._copy.restart_full_sync()
 
     # --- operations ---------------------------------------------------------------------------
 
@@ -198,7 +198,7 @@ class Failover(ForwardingPolicy):
             case Accept():
                 if sender == self._copy.master and body.term == self._copy.term:
                     self._last_contact_at = self._out.now
-                    self._copy.accept(body, (), lambda _error: None)
+                    self._copy.store_replicated_write(body, (), lambda _error: None)
             case CopyRequest():
                 if self._is_master and body.term == self._writes.term:
                     page = copy_page(self._out.config, self._records, body, self._writes.seq)

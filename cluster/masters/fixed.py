@@ -20,7 +20,7 @@ from cluster.inputs import TimerKey
 from cluster.masters.forwarding import ForwardedRequests, ForwardingPolicy
 from cluster.messages import Relayed
 from cluster.outbox import Outbox
-from cluster.store.operations import ClientResponse, Operation, Operations
+from cluster.store.operations import ClientResponse, OpenOperations, Operation
 from cluster.store.policy import PolicyMessage
 from cluster.store.ring import fixed_master
 from cluster.values.members import NodeId
@@ -65,7 +65,7 @@ class SingleMaster(ForwardingPolicy):
         return FollowedMaster(self._master, 0, self._is_master)
 
 
-class Primary(SingleMaster):
+class PrimaryPolicy(SingleMaster):
     """The request handling of the `primary` architecture. A fixed master queues the requests and
     passes them to worker nodes, one at a time.
     """
@@ -77,7 +77,7 @@ class Primary(SingleMaster):
         out: Outbox,
         config: ArchitectureConfig,
         relays: ForwardedRequests,
-        operations: Operations,
+        operations: OpenOperations,
         execute: Callable[[Operation], None],
     ) -> None:
         super().__init__(out, config, relays)
@@ -121,7 +121,7 @@ class Primary(SingleMaster):
             if self._config.queue_max and self._out.now - op.started >= timeout:
                 self._reject_expired(op)
                 continue
-            suboperation = self._operations.suboperation(op)
+            suboperation = self._operations.open_background_copy(op)
             self._serving, self._suboperation = op, suboperation.number
             self._execute(suboperation)
         self._processing = False

@@ -13,7 +13,7 @@ from cluster.messages import (
     WriteResponse,
 )
 from cluster.outbox import Outbox
-from cluster.store.operations import Operation, Operations
+from cluster.store.operations import OpenOperations, Operation
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import VotingState
 from cluster.values.versions import has_value
@@ -27,7 +27,7 @@ class ForwardedRequests:
     with a definite error.
     """
 
-    def __init__(self, out: Outbox, members: Membership, operations: Operations) -> None:
+    def __init__(self, out: Outbox, members: Membership, operations: OpenOperations) -> None:
         self._out = out
         self._members = members
         self._operations = operations

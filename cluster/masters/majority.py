@@ -89,7 +89,7 @@ from cluster.messages import (
     VoteRequest,
 )
 from cluster.outbox import Outbox
-from cluster.store.operations import Operation, Operations
+from cluster.store.operations import OpenOperations, Operation
 from cluster.store.policy import PolicyMessage
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.snapshot import FollowedMaster, VotingState
@@ -110,7 +110,7 @@ class Majority(ForwardingPolicy):
         out: Outbox,
         members: Membership,
         records: Records,
-        operations: Operations,
+        operations: OpenOperations,
         relays: ForwardedRequests,
         rng: Random,
     ) -> None:
@@ -168,7 +168,7 @@ class Majority(ForwardingPolicy):
         self._election.boot()
         self._ticked_at = self._booted_at = self._out.now
         self._postpone_candidacy()
-        if not self._election.promised and self._out.name in self._election.voters:
+        if not self._election.voted_term and self._out.name in self._election.voters:
             # Before the first election, the founders become candidates in order, without random
             # delays.
             position = self._config.founders.index(self._out.name)
@@ -186,7 +186,7 @@ class Majority(ForwardingPolicy):
         self._election_due = self._out.now + timeout_us + self._rng.randrange(timeout_us)
 
     def rule(self) -> FollowedMaster:
-        return FollowedMaster(self._master, self._election.promised, self._serves)
+        return FollowedMaster(self._master, self._election.voted_term, self._serves)
 
     def voting_state(self) -> VotingState:
         """Return this node's role in elections."""
@@ -202,13 +202,13 @@ class Majority(ForwardingPolicy):
         now = self._out.now
         was_paused = now - self._ticked_at > _STALL_PERIODS * self._config.herald_period_us
         self._ticked_at = now
-        self._election.retry_refused_write()
-        self._note_complete_copy()
+        self._election.retry_failed_save()
+        self._mark_intact_if_synced()
         if self._elected:
             self._tick_as_master()
         elif was_paused:
             self._postpone_candidacy()
-        elif self._election.wins_by_timeout():
+        elif self._election.has_won_after_timeout():
             self._on_elected()
         elif now >= self._election_due and self._election.may_vote:
             if self._master:
@@ -218,13 +218,13 @@ class Majority(ForwardingPolicy):
                 self._election.start_election(self._on_elected)
         self._schedule_tick()
 
-    def _note_complete_copy(self) -> None:
+    def _mark_intact_if_synced(self) -> None:
         """Mark this node's disk as intact if it now has a complete copy of the master's data. The
         master must be known to be the current one.
         """
         copy, election = self._copy, self._election
         if copy.durable and (self._master_confirmed or election.may_acknowledge(copy.master)):
-            election.mark_intact(self._origin)
+            election.mark_copy_complete(self._origin)
 
     def _may_respond_to(self, peer: NodeId, *, to_vote: bool) -> bool:
         """Return whether this node may respond to `peer` yet.
@@ -251,8 +251,8 @@ class Majority(ForwardingPolicy):
             serves,
             voters=self._members.founders.checksum,
             origin=self._origin,
-            enrolled=self._election.enrolled,
-            confirmed=self._read_index.confirmed_round(number),
+            enrolled=self._election.synced_voters_mask,
+            confirmed=self._read_index.majority_acked_round(number),
             founding=self._election.quorum == "founding",
             commits=self._members.disks.commits,
         )
@@ -261,14 +261,16 @@ class Majority(ForwardingPolicy):
         """Send a heartbeat, or step down if a majority no longer acknowledges heartbeats."""
         now = self._out.now
         if self._recovery is not None:
-            self._recovery.retry_timed_out()
+            self._recovery.retry_timed_out_pages()
             if now - self._recovery.began > _RECOVERY_TIMEOUTS_MAX * self._config.survey_timeout_us:
-                self._resign("a majority did not send its data in time")
+                self._step_down("a majority did not send its data in time")
             self._recover()
             return
-        responding = self._read_index.count_responding(now - self._config.election_after_us)
+        responding = self._read_index.count_responding_voters(now - self._config.election_after_us)
         if responding < self._election.needed:
-            self._resign(f"only {responding} of {len(self._election.voters)} voters are responding")
+            self._step_down(
+                f"only {responding} of {len(self._election.voters)} voters are responding"
+            )
         else:
             self._maybe_serve()
             self._writes.heartbeat()
@@ -277,34 +279,34 @@ class Majority(ForwardingPolicy):
 
     def _set_master(self, master: NodeId, reason: str) -> None:
         self._master = master
-        self._out.emit(MasterChosen(master, self._election.promised, reason))
+        self._out.emit(MasterChosen(master, self._election.voted_term, reason))
 
     def _on_elected(self) -> None:
         """Start recovering the data of a majority after winning an election."""
         election = self._election
         self._copy.leave()
         self._elected = True
-        self._origin = election.choose_origin()
+        self._origin = election.choose_cluster_id()
         needed = len(election.voters) if election.quorum == "unanimous" else election.needed
         self._set_master(self._out.name, f"elected by {needed} of {len(election.voters)}")
         recovery = Recovery(
             self._out,
             self._members,
             self._records,
-            election.promised,
+            election.voted_term,
             needed,
             own_copy_counts=election.own_vote_counts,
             wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
         )
         self._recovery = recovery
         for voter in self._election.supporters():
-            recovery.read_voter(voter)
+            recovery.start_reading_voter(voter)
         self._recover()
 
     def _recover(self) -> None:
         recovery = self._recovery
         if recovery is not None and recovery.is_complete and not self._merging:
-            recovery.read_own()
+            recovery.read_local_records()
             self._merging = True
             self._out.set_timer(("policy", "read"), self._out.now)
 
@@ -313,7 +315,7 @@ class Majority(ForwardingPolicy):
         recovery, self._recovery, self._merging = self._recovery, None, False
         if recovery is None:
             return
-        term = self._election.promised
+        term = self._election.voted_term
         writes, seq = recovery.outcome()
         others = self._election.voters - {self._out.name}
         self._read_index.begin(others, self._election.needed, self._out.now)
@@ -321,12 +323,12 @@ class Majority(ForwardingPolicy):
         self._writes.begin(term, seq)
 
         def on_stored(error: str) -> None:
-            if not self._elected or self._election.promised != term:
+            if not self._elected or self._election.voted_term != term:
                 return
             if error:
-                self._resign(f"cannot write the recovered data to disk: {error}")
+                self._step_down(f"cannot write the recovered data to disk: {error}")
                 return
-            self._election.mark_intact(self._origin)
+            self._election.mark_copy_complete(self._origin)
             self._synced_voters.add(self._out.name)
             self._writes.heartbeat()
             self._maybe_serve()
@@ -345,13 +347,13 @@ class Majority(ForwardingPolicy):
         ):
             return
         recorded = election.intact_on_disk and election.first_founders <= self._synced_voters
-        if recorded or election.has_served:
+        if recorded or election.has_any_master_served:
             self._serves = self._writes.serves = True
             election.mark_served(election.mask_of(self._synced_voters))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
-    def _resign(self, reason: str) -> None:
+    def _step_down(self, reason: str) -> None:
         """Step down as master. The outcome of writes in progress is unknown."""
         served, self._serves = self._serves, False
         self._elected, self._recovery, self._merging = False, None, False
@@ -368,23 +370,23 @@ class Majority(ForwardingPolicy):
 
     def _on_write_failed(self, reason: str) -> None:
         if self._elected:
-            self._resign(f"a disk write failed: {reason}")
+            self._step_down(f"a disk write failed: {reason}")
 
     def _enter_term(self, term: int, master: NodeId) -> None:
         """Advance to a later term that another node reported, and step down if this node is master."""
         if self._elected:
-            self._resign(f"term {term} has started")
+            self._step_down(f"term {term} has started")
         self._election.record_vote(term, master)
 
     def damaged(self) -> None:
         """Recover from disk corruption. A master steps down, and a follower copies the master's
         data again.
         """
-        self._election.mark_damaged()
+        self._election.mark_disk_corrupt()
         self._pages.clear()
         if self._elected:
-            self._resign("its disk is damaged")
-        self._copy.copy_again()
+            self._step_down("its disk is damaged")
+        self._copy.restart_full_sync()
 
     # --- operations ---------------------------------------------------------------------------
 
@@ -396,13 +398,13 @@ class Majority(ForwardingPolicy):
             self._relays.refuse(op, "no master", reason)
         elif not self._serves:
             self._relays.forward_to_master(op, self._master)
-        elif self._writes.has(op.partition, op.request.key):
+        elif self._writes.has_record(op.partition, op.request.key):
             self._execute(op)
         else:
-            self._defer_missing_key(op)
+            self._defer_op_on_missing_key(op)
         return False
 
-    def _defer_missing_key(self, op: Operation) -> None:
+    def _defer_op_on_missing_key(self, op: Operation) -> None:
         """Postpone an operation whose key wasn't found until the next event.
 
         A corrupt record also reads as missing, and the storage layer reports the corruption only
@@ -444,10 +446,10 @@ class Majority(ForwardingPolicy):
         """Respond to the reads that are now safe to serve. A read is safe once a majority has
         confirmed that this node is still the master.
         """
-        for op in self._read_index.confirmed():
+        for op in self._read_index.pop_confirmed_reads():
             versions = self._writes.value(op.partition, op.request.key)
             if not versions.siblings and self._out.name not in op.asked:
-                self._defer_missing_key(op)
+                self._defer_op_on_missing_key(op)
                 continue
             self._writes.respond(op, versions)
 
@@ -459,10 +461,10 @@ class Majority(ForwardingPolicy):
     def on_message(self, body: PolicyMessage, sender: NodeId) -> None:
         match body:
             case HeartbeatAck() | Accepted():
-                self._members.note_commits(sender, body.commits)
+                self._members.record_commit_count(sender, body.commits)
                 self._on_follower_response(body, sender)
             case Heartbeat():
-                self._members.note_commits(sender, body.commits)
+                self._members.record_commit_count(sender, body.commits)
                 self._on_heartbeat(body, sender)
             case Accept():
                 self._on_accept(body, sender)
@@ -471,7 +473,7 @@ class Majority(ForwardingPolicy):
             case VoteRequest():
                 self._on_vote_request(body, sender)
             case Vote():
-                self._members.note_commits(sender, body.commits)
+                self._members.record_commit_count(sender, body.commits)
                 self._on_vote(body, sender)
             case CopyRequest():
                 self._on_copy_request(body, sender)
@@ -485,13 +487,13 @@ class Majority(ForwardingPolicy):
     def _on_vote_request(self, body: VoteRequest, sender: NodeId) -> None:
         election = self._election
         same_founders = self._members.founders.accept_checksum(body.voters, sender)
-        if not same_founders or election.has_other_origin(body.origin):
+        if not same_founders or election.has_other_cluster_id(body.origin):
             return
         master_is_recent = (
             self._elected or self._out.now - self._last_contact_at < self._config.election_after_us
         )
-        if not body.pre_vote and body.term > election.promised and self._elected:
-            self._resign(f"{sender} is a candidate for term {body.term}")
+        if not body.pre_vote and body.term > election.voted_term and self._elected:
+            self._step_down(f"{sender} is a candidate for term {body.term}")
         cleared = self._may_respond_to(sender, to_vote=True)
         if election.on_vote_request(
             body, sender, master_is_recent=master_is_recent, disk_verified=cleared
@@ -501,7 +503,7 @@ class Majority(ForwardingPolicy):
     def _on_heartbeat(self, body: Heartbeat, sender: NodeId) -> None:
         election, copy = self._election, self._copy
         # Every read causes a heartbeat, so a master is checked only once per term.
-        known = copy.master == sender and copy.term == body.term == election.promised
+        known = copy.master == sender and copy.term == body.term == election.voted_term
         if not known and not self._accept_master(body, sender):
             return
         self._last_contact_at = self._out.now
@@ -511,14 +513,14 @@ class Majority(ForwardingPolicy):
         if not election.current:
             # A master of an earlier release doesn't report confirmed rounds.
             self._master_confirmed = not body.voters or body.confirmed >= self._first_round
-            if body.founding and not body.serves and election.voted_for(sender):
-                election.mark_intact(body.origin)  # A new cluster has no data to copy.
-            self._note_complete_copy()
+            if body.founding and not body.serves and election.has_voted_for(sender):
+                election.mark_copy_complete(body.origin)  # A new cluster has no data to copy.
+            self._mark_intact_if_synced()
         if body.serves:
             election.mark_served(body.enrolled)
             if body.voters:
                 self._members.founders.save()
-        copy.heartbeat(body.seq)
+        copy.on_heartbeat(body.seq)
         ack = HeartbeatAck(
             body.term,
             copy.durable if election.intact_on_disk else 0,
@@ -533,25 +535,25 @@ class Majority(ForwardingPolicy):
         election = self._election
         if not self._members.founders.accept_checksum(body.voters, sender):
             return False
-        if election.has_other_origin(body.origin):
+        if election.has_other_cluster_id(body.origin):
             if body.serves:
-                self._halt_with_other_history(sender)
+                self._halt_on_divergent_history(sender)
             return False
-        if body.term < election.promised:
+        if body.term < election.voted_term:
             self._reject_stale_master(body, sender)
             return False
         if not self._may_respond_to(sender, to_vote=False):
             return False
-        if body.term > election.promised:
+        if body.term > election.voted_term:
             self._enter_term(body.term, sender)
         self._origin, self._first_round, self._master_confirmed = body.origin, body.round, False
-        election.replace_origin(body.origin)
-        self._copy.follow(sender, body.term)
+        election.adopt_cluster_id(body.origin)
+        self._copy.follow_master(sender, body.term)
         return True
 
     def _on_accept(self, body: Accept, sender: NodeId) -> None:
         election = self._election
-        if body.term < election.promised:
+        if body.term < election.voted_term:
             self._reject_stale_master(body, sender)
             return
         if (self._copy.master, self._copy.term) != (sender, body.term):
@@ -565,9 +567,9 @@ class Majority(ForwardingPolicy):
             response = Accepted(body.number, body.term, error, counts, self._members.disks.commits)
             self._out.send(sender, address, "stream", response)
 
-        self._copy.accept(body, election.unsaved_vote(), on_stored)
+        self._copy.store_replicated_write(body, election.unsaved_vote(), on_stored)
 
-    def _halt_with_other_history(self, master: NodeId) -> None:
+    def _halt_on_divergent_history(self, master: NodeId) -> None:
         name = self._out.name
         self._out.halt(
             f"{master} leads a cluster that was founded again with empty data directories, and following it "
@@ -580,7 +582,7 @@ class Majority(ForwardingPolicy):
 
     def _reject_stale_master(self, body: Heartbeat | Accept, sender: NodeId) -> None:
         """Reject a heartbeat or a write from a master whose term has ended."""
-        promised = self._election.promised
+        promised = self._election.voted_term
         address = self._members.address(sender)
         match body:
             case Heartbeat():
@@ -591,7 +593,7 @@ class Majority(ForwardingPolicy):
                 self._out.send(sender, address, "stream", Accepted(body.number, promised, reason))
 
     def _on_follower_response(self, body: HeartbeatAck | Accepted, sender: NodeId) -> None:
-        if body.term > self._election.promised:
+        if body.term > self._election.voted_term:
             self._enter_term(body.term, NOBODY)
             return
         if (
@@ -618,11 +620,11 @@ class Majority(ForwardingPolicy):
     def _on_vote(self, body: Vote, sender: NodeId) -> None:
         if not self._members.founders.accept_checksum(body.voters, sender):
             return
-        if body.served and self._election.has_other_origin(body.origin):
+        if body.served and self._election.has_other_cluster_id(body.origin):
             return
         if not self._may_respond_to(sender, to_vote=True):
             body = replace(body, granted=False)
-        if body.promised > self._election.promised:
+        if body.promised > self._election.voted_term:
             self._enter_term(body.promised, NOBODY)
             return
         match self._election.count_vote(body, sender):
@@ -631,15 +633,15 @@ class Majority(ForwardingPolicy):
             case "elected":
                 self._on_elected()
             case "late" if self._recovery is not None:
-                self._recovery.read_voter(sender)
+                self._recovery.start_reading_voter(sender)
             case _:
                 pass
 
     def _on_copy_request(self, body: CopyRequest, sender: NodeId) -> None:
-        if body.term != self._election.promised:
+        if body.term != self._election.voted_term:
             return
         is_master = self._elected and self._recovery is None
-        if is_master or sender == self._election.to:
+        if is_master or sender == self._election.voted_candidate:
             if not is_master:
                 self._last_contact_at = self._out.now
                 self._postpone_candidacy()

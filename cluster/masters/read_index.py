@@ -34,25 +34,25 @@ class ReadIndex:
         _, last = self._acknowledged.get(voter, (0, 0))
         self._acknowledged[voter] = (now, max(last, number))
 
-    def count_responding(self, since: int) -> int:
-        """Return the number of voters that acknowledged a heartbeat since `since`, including this
+    def count_responding_voters(self, since_us: int) -> int:
+        """Return the number of voters that acknowledged a heartbeat since `since_us`, including this
         node.
         """
-        return 1 + sum(at >= since for at, _ in self._acknowledged.values())
+        return 1 + sum(at >= since_us for at, _ in self._acknowledged.values())
 
-    def confirmed_round(self, latest: int) -> int:
-        """Return the number of the latest heartbeat that a majority has acknowledged. `latest` is
+    def majority_acked_round(self, latest_round: int) -> int:
+        """Return the number of the latest heartbeat that a majority has acknowledged. `latest_round` is
         the number of the last heartbeat sent.
         """
         if not self._needed:
-            return latest
+            return latest_round
         return sorted(last for _, last in self._acknowledged.values())[-self._needed]
 
     def wait(self, op: Operation, number: int) -> None:
         """Queue a read until a majority has acknowledged the heartbeat round `number`."""
         self._reads.append((number, op))
 
-    def confirmed(self) -> list[Operation]:
+    def pop_confirmed_reads(self) -> list[Operation]:
         """Remove and return the queued reads that are ready to be served. A read is ready once a
         majority has acknowledged the heartbeat that it waits for.
         """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.effects import PutRecord, Records
 from cluster.masters.copying import CopyReader, PartitionCopy, scan_partition
-from cluster.masters.replication import WriteStamp, restamp_record, stamp_of
+from cluster.masters.replication import WriteStamp, restamp_record, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     CopyPage,
@@ -57,7 +57,7 @@ class Recovery:
         self._own: list[PartitionCopy] = []
         self.began = out.now
 
-    def read_voter(self, voter: NodeId) -> None:
+    def start_reading_voter(self, voter: NodeId) -> None:
         """Start reading a voter's copy of the data."""
         copy = self._copies.setdefault(voter, {})
 
@@ -68,10 +68,10 @@ class Recovery:
         self._readers[voter] = reader
         reader.request_page()
 
-    def retry_timed_out(self) -> None:
+    def retry_timed_out_pages(self) -> None:
         """Request again any page that has timed out."""
         for reader in self._readers.values():
-            reader.retry_timed_out()
+            reader.retry_timed_out_page()
 
     def page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._readers.get(sender)
@@ -88,7 +88,7 @@ class Recovery:
             for name, reader in self._readers.items()
         )
 
-    def read_own(self) -> None:
+    def read_local_records(self) -> None:
         """Read this node's copy of the data.
 
         Call `outcome` during a later input, because corruption is reported only after the input
@@ -115,8 +115,8 @@ class Recovery:
                     local_copy.get(key, EMPTY),
                     *(copy.get(key, EMPTY) for copy in peer_copies),
                 ]
-                latest = max(candidates, key=stamp_of)
-                agreed = [v for v in candidates if stamp_of(v) == stamp_of(latest)]
+                latest = max(candidates, key=write_stamp_of)
+                agreed = [v for v in candidates if write_stamp_of(v) == write_stamp_of(latest)]
                 for versions in agreed:
                     if versions.receipts != latest.receipts:  # A repeat changes only receipts.
                         latest = with_receipts(latest, versions.receipts)

@@ -37,7 +37,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.store.conditions import check_precondition
-from cluster.store.operations import Operation, Operations, WriteRequest
+from cluster.store.operations import OpenOperations, Operation, WriteRequest
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import Receipt, ReceiptArchive, issue_receipt
 from cluster.values.typed_records import UpdateRejection, update_versions
@@ -65,14 +65,14 @@ NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
 
 
-def actor_of(master: NodeId, term: int) -> str:
+def master_actor_id(master: NodeId, term: int) -> str:
     """Return the writer ID that a master uses in version vectors during a term. The format is the
     usual `node.epoch.serial`, with the term as the epoch.
     """
     return f"{master}.{term:x}.0"
 
 
-def stamp_of(versions: Versions) -> WriteStamp:
+def write_stamp_of(versions: Versions) -> WriteStamp:
     """Return the term, sequence number and master of the write that produced a record.
 
     Return `NO_WRITE` if the record is empty or wasn't written by a master.
@@ -97,20 +97,20 @@ def is_stamped(versions: Versions) -> bool:
     """Return whether a record has the format that a master writes. Such a record has exactly one
     value, and its version vector mentions only the write of that value.
     """
-    if len(versions.siblings) != 1 or stamp_of(versions) == NO_WRITE:
+    if len(versions.siblings) != 1 or write_stamp_of(versions) == NO_WRITE:
         return False
     sibling = versions.siblings[0]
     return versions.context == {sibling.actor: sibling.counter}
 
 
 def make_stamped_record(
-    stamp: WriteStamp, value: bytes | None, content_type: str, at: int
+    stamp: WriteStamp, value: bytes | None, content_type: str, written_at: int
 ) -> Versions:
     """Create a record that contains `value`. The record's version is the term, sequence number and
     master in `stamp`.
     """
-    actor = actor_of(stamp.master, stamp.term)
-    sibling = Sibling(actor, stamp.seq, value, content_type, at)
+    actor = master_actor_id(stamp.master, stamp.term)
+    sibling = Sibling(actor, stamp.seq, value, content_type, written_at)
     return Versions({actor: stamp.seq}, (sibling,))
 
 
@@ -135,7 +135,7 @@ def apply_write(
         case DeleteRequest():
             return make_stamped_record(stamp, None, "", now)
         case request:
-            actor = actor_of(stamp.master, stamp.term)
+            actor = master_actor_id(stamp.master, stamp.term)
             result = update_versions(stored, actor, request.update, now, limits)
             if isinstance(result, UpdateRejection):
                 return Refusal(409, "does not fit", f"not written: {result.why}")
@@ -143,7 +143,7 @@ def apply_write(
             return make_stamped_record(stamp, newest.value, newest.content_type, now)
 
 
-def _context_of(receipt: Receipt, current: Versions) -> Context:
+def _context_for_receipt(receipt: Receipt, current: Versions) -> Context:
     """Return the version of the write that has `receipt`. If the write is still the key's `current`
     value, a recovery may have given it a version in a later term.
     """
@@ -193,7 +193,7 @@ class MasterWrites:
         config: DataConfig,
         members: Membership,
         records: Records,
-        operations: Operations,
+        operations: OpenOperations,
         is_committed: Callable[[set[NodeId]], bool],
     ) -> None:
         self._out = out
@@ -242,7 +242,7 @@ class MasterWrites:
         record = self._records.load(partition, key)
         return record.versions if record is not None else EMPTY
 
-    def has(self, partition: int, key: bytes) -> bool:
+    def has_record(self, partition: int, key: bytes) -> bool:
         return self._records.load(partition, key) is not None
 
     def respond(self, op: Operation, versions: Versions) -> None:
@@ -261,7 +261,7 @@ class MasterWrites:
         record = self._records.load(partition, key)
         current = record.versions if record is not None else EMPTY
         stamp = WriteStamp(self.term, self.seq + 1, own_name)
-        result = self._apply_once(op, request, current, stamp)
+        result = self._apply_unless_duplicate(op, request, current, stamp)
         if isinstance(result, Refusal):
             self._operations.finish(op, result, "not written")
             return
@@ -292,7 +292,7 @@ class MasterWrites:
 
         self._out.persist((PutRecord(partition, key, Record(result)),), on_stored)
 
-    def _apply_once(
+    def _apply_unless_duplicate(
         self, op: Operation, request: WriteRequest, current: Versions, stamp: WriteStamp
     ) -> Versions | Refusal | WriteResponse:
         """Return the record to replicate for a write, or the response if there is none."""
@@ -300,9 +300,9 @@ class MasterWrites:
         now, receipts = self._out.now, current.receipts
         if write_id is not None:
             if receipts and (applied := self._archive.find(key, receipts, write_id)):
-                op.earlier_context = _context_of(applied[0], current)
+                op.earlier_context = _context_for_receipt(applied[0], current)
                 return with_receipts(current, applied)
-            if write_id.age_us and not self._archive.reaches_back(
+            if write_id.age_us and not self._archive.covers_writes_since(
                 key, receipts, now - write_id.age_us
             ):
                 return _FORGOTTEN
@@ -313,7 +313,7 @@ class MasterWrites:
             dot = result.siblings[0].actor, stamp.seq
             receipts = (*receipts, issue_receipt(receipts, write_id, dot, now))
         result = with_receipts(result, receipts)
-        self._archive.keep_dropped(key, current.receipts, result.receipts)
+        self._archive.archive_dropped(key, current.receipts, result.receipts)
         return result
 
     def on_persisted(self, number: int, holder: NodeId) -> None:

@@ -7,7 +7,7 @@ a refilled node reports that its data may be incomplete (`PushPull.whole`). The 
 have been unmounted, so this node remembers them and accepts them if the whole cluster restarts with
 them.
 
-`DiskCommits` detects a disk that was restored from a backup. Such a disk would bring back deleted
+`DiskCommitCounts` detects a disk that was restored from a backup. Such a disk would bring back deleted
 keys and respond to reads without the writes that it lacks. Every node reports its commit count in
 probes, push/pulls and the messages of `majority`. A push/pull response contains the highest count
 that the requester reported before its current boot. If that count exceeds the one with which the
@@ -92,7 +92,7 @@ class _ReportedCommits(Struct, gc=False):
     """The highest count from the boots before `epoch`."""
 
 
-class DiskCommits:
+class DiskCommitCounts:
     """The commit count of this node's disk, and the counts that other members have reported."""
 
     def __init__(self) -> None:
@@ -114,7 +114,7 @@ class DiskCommits:
         reported = self._reported.get(claim.name)
         return reported.highest if reported is not None and reported.disk == claim.disk else 0
 
-    def known_before(self, claim: Claim) -> int:
+    def commit_count_before_restart(self, claim: Claim) -> int:
         """Return the highest disk commit count that a member reported before its latest restart, or
         0 if none is known.
 

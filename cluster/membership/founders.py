@@ -30,14 +30,14 @@ CONFLICT_MARGIN_US: Final = 2 * SECOND
 """Time by which a conflict outlasts the longest delay between join attempts, in microseconds."""
 
 
-def describe_founders(founders: tuple[NodeId, ...]) -> str:
+def format_voter_options(founders: tuple[NodeId, ...]) -> str:
     """Return the command-line options that correspond to a list of voters."""
     if not founders:
         return "an architecture other than majority"
     return f"--architecture majority --founders {','.join(founders)}"
 
 
-class Founders:
+class FoundingVoters:
     """This node's list of voting members. The class also tracks the peers that were configured with
     a different list.
     """
@@ -71,7 +71,7 @@ class Founders:
         if not blob or blob == self._blob:
             return True
         saved = tuple(map(NodeId, blob.decode(errors="replace").split(",")))
-        self._halt(f"the data directory of {self._out.name}", saved)
+        self._halt_on_voter_mismatch(f"the data directory of {self._out.name}", saved)
         return False
 
     def save(self) -> None:
@@ -102,7 +102,7 @@ class Founders:
         self.record_conflict(sender)
         return False
 
-    def accept_view(self, view: PushPull, sender: NodeId) -> None:
+    def record_matching_voters(self, view: PushPull, sender: NodeId) -> None:
         """Record that a peer has the same list of voters as this node, and clear any earlier
         conflict with that peer.
         """
@@ -124,12 +124,12 @@ class Founders:
 
     def halt_as_newcomer(self, peer_founders: tuple[NodeId, ...], sender: NodeId) -> None:
         """Halt this node, because the cluster that it tries to join has a different list of voters."""
-        self._halt(f"the cluster of {sender}", peer_founders)
+        self._halt_on_voter_mismatch(f"the cluster of {sender}", peer_founders)
 
-    def _halt(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:
+    def _halt_on_voter_mismatch(self, owner: str, other_founders: tuple[NodeId, ...]) -> None:
         self._out.halt(
-            f"{self._out.name} was started with {describe_founders(self.names)}, but {owner} uses "
-            f"{describe_founders(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
+            f"{self._out.name} was started with {format_voter_options(self.names)}, but {owner} uses "
+            f"{format_voter_options(other_founders)}. The voters of a cluster cannot change. Start {self._out.name} "
             "with the cluster's options; a node that isn't a founder joins without a vote",
             failed=True,
             kind="founders-differ",

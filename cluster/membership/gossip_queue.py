@@ -14,13 +14,13 @@ SKIPPED_CLAIMS_MAX: Final = 8
 """
 
 
-def claim_size(claim: Claim) -> int:
+def max_claim_bytes(claim: Claim) -> int:
     """Return an upper bound for the encoded size of a membership record, in bytes."""
     text_length = len(claim.name) + len(claim.gossip) + len(claim.http_address) + len(claim.accuser)
     return 4 * text_length // 3 + 53
 
 
-class Rumours:
+class GossipQueue:
     """A queue of membership updates to piggyback on outgoing packets, like memberlist's
     transmit-limited queue.
 
@@ -73,7 +73,7 @@ class Rumours:
             for claim in bucket.values():
                 if free_bytes < CLAIM_BYTES_MIN or skipped >= SKIPPED_CLAIMS_MAX:
                     return claims
-                size = claim_size(claim)
+                size = max_claim_bytes(claim)
                 if size > free_bytes:
                     skipped += 1
                     continue

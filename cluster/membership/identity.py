@@ -86,7 +86,7 @@ class ClusterIdentity:
             self._save()
         self._started_to_join = bool(event.seeds or event.joins)
         if self._started_to_join:
-            self.become_newcomer()
+            self.allow_adopting_cluster_id()
 
     def _save(self) -> None:
         saved = SavedIdentity(self._out.identity, self.before)
@@ -97,15 +97,15 @@ class ClusterIdentity:
         return self._out.identity
 
     @property
-    def alone(self) -> bool:
+    def knows_no_peers(self) -> bool:
         """Whether this node knows no other members, and so may still join any cluster."""
         return len(self._members.claims) == 1
 
-    def become_newcomer(self) -> None:
+    def allow_adopting_cluster_id(self) -> None:
         """Mark this node as new, so that it adopts the ID of the next cluster that responds. Do
         nothing if the node already has peers.
         """
-        if self.alone:
+        if self.knows_no_peers:
             self._out.identity = NEWCOMER + self._out.identity[1:]
 
     def accepts(self, packet: Packet) -> bool:
@@ -138,7 +138,7 @@ class ClusterIdentity:
         view, partitions = packet.body, self._out.config.ring.partitions
         if not isinstance(view, PushPull) or view.partitions in (0, partitions):
             return False
-        if view.answer and self.alone and self._started_to_join:
+        if view.answer and self.knows_no_peers and self._started_to_join:
             self._out.halt(
                 f"cannot join: the cluster has {view.partitions} partitions, but "
                 f"{self._out.name} was started with {partitions}. Start it with --partitions "
@@ -155,14 +155,14 @@ class ClusterIdentity:
             newcomer = all(claim.name == packet.sender for claim in view.claims)
             if newcomer or (view.answer and self.joining()):
                 return True
-        own = self._members.own
+        own = self._members.own_claim
         claim_about_self = next((claim for claim in view.claims if claim.name == own.name), None)
         if claim_about_self is None:
             return False
         if known is not None and claim_about_self.epoch in (own.epoch, self.before):
             return True
         # The sender knows this node at this address, so this node is a member that lost its disk.
-        return self.alone and claim_about_self.gossip == own.gossip
+        return self.knows_no_peers and claim_about_self.gossip == own.gossip
 
     def describe_rejection(self, packet: Packet) -> str:
         """Return a message that explains why a packet was rejected."""

@@ -50,12 +50,12 @@ class ViewExchange:
         self._partitions = out.config.ring.partitions
         self._notified_at: dict[NodeId, int] = {}
         self._refuted_at: dict[NodeId, int] = {}
-        self._reconnector = Reconnector(out, config, members.roster, rng, self._retry_member)
+        self._reconnector = Reconnector(out, config, members.roster, rng, self._try_reconnect)
         members.on_accused = self._send_refutation
         self.whole: Callable[[], bool] = lambda: False
         """Callback that returns whether this node has complete data for all of its partitions."""
         self._disks = members.disks
-        self._disks.request_check = self._request_check
+        self._disks.request_check = self._push_pull_rate_limited
         self._check_requested: dict[NodeId, int] = {}
         self.on_all_whole: Callable[[], None] = lambda: None
         """Callback for when every member with a new disk has recovered its data."""
@@ -66,14 +66,14 @@ class ViewExchange:
         If `adopt_identity` is true, this node joins the seeds' cluster even if that cluster has another
         identity.
         """
-        own = self._members.own.gossip
+        own = self._members.own_claim.gossip
         if adopt_identity:
             self._join_targets.update(seeds)
         for seed in seeds:
             if seed != own and seed not in self._seeds:
                 self._seeds.append(seed)
         for seed in self._unreached_seeds():
-            self._push(NOBODY, seed)
+            self._send_member_list(NOBODY, seed)
 
     def announce_restart(self) -> None:
         """Announce a restart to the previously known members, up to `greetings_max` of them."""
@@ -81,11 +81,11 @@ class ViewExchange:
         if len(names) > self._config.greetings_max:
             names = tuple(self._rng.sample(names, self._config.greetings_max))
         for name in names:
-            self._push(name, self._members.address(name))
+            self._send_member_list(name, self._members.address(name))
 
-    def joining(self) -> bool:
+    def is_joining(self) -> bool:
         """Return whether this node was told to join a cluster that hasn't responded yet."""
-        return any(map(self._is_unreached, self._join_targets))
+        return any(map(self._is_seed_unreached, self._join_targets))
 
     def update_seeds(self, seeds: tuple[Address, ...], *, adopt_identity: bool) -> None:
         """Join the configured seeds at their current addresses.
@@ -99,14 +99,14 @@ class ViewExchange:
         self._reached_seeds -= stale
         self.join(seeds, adopt_identity=adopt_identity)
 
-    def _is_unreached(self, seed: Address) -> bool:
+    def _is_seed_unreached(self, seed: Address) -> bool:
         return seed not in self._reached_seeds and self._members.name_at(seed) is None
 
     def _unreached_seeds(self) -> list[Address]:
-        return [seed for seed in self._seeds if self._is_unreached(seed)]
+        return [seed for seed in self._seeds if self._is_seed_unreached(seed)]
 
-    def _push(self, to: NodeId, address: Address) -> None:
-        joins = address in self._join_targets and self._is_unreached(address)
+    def _send_member_list(self, to: NodeId, address: Address) -> None:
+        joins = address in self._join_targets and self._is_seed_unreached(address)
         at = address if address in self._seeds else NOWHERE
         self._out.send(to, address, "stream", self._make_view(is_reply=False, joins=joins, at=at))
 
@@ -120,18 +120,18 @@ class ViewExchange:
             self.whole(),
             self._disks.commits,
             founders=self._members.founders.names,
-            established=self._is_established(),
+            established=self._is_cluster_established(),
         )
 
-    def _is_established(self) -> bool:
+    def _is_cluster_established(self) -> bool:
         founders = self._members.founders
         return founders.established if founders.names else len(self._members.claims) > 1
 
-    def _request_check(self, name: NodeId) -> None:
-        if self._pass_rate_limit(self._check_requested, name):
-            self._push(name, self._members.address(name))
+    def _push_pull_rate_limited(self, name: NodeId) -> None:
+        if self._try_acquire_rate_limit(self._check_requested, name):
+            self._send_member_list(name, self._members.address(name))
 
-    def _retry_member(self, to: NodeId, address: Address) -> None:
+    def _try_reconnect(self, to: NodeId, address: Address) -> None:
         """Try to reconnect to an address with a push/pull and a datagram.
 
         The datagram doesn't need a connection. It says that the member is considered dead, which
@@ -140,7 +140,7 @@ class ViewExchange:
         claim = self._members.claims.get(to)
         if claim is not None:
             self._out.send(to, address, "datagram", Gossip(), claims=(claim,))
-        self._push(to, address)
+        self._send_member_list(to, address)
 
     def push_pull(self) -> None:
         """Exchange member lists with a random live member, and schedule the next exchange."""
@@ -150,7 +150,7 @@ class ViewExchange:
         self._out.set_timer(("push-pull",), self._out.now + period - period // 8 + jitter)
         if others and not self._members.leaving:
             name = self._rng.choice(others)
-            self._push(name, self._members.address(name))
+            self._send_member_list(name, self._members.address(name))
 
     def reconnect(self) -> None:
         """Retry the dead members and unreachable seeds whose next attempt is due."""
@@ -172,21 +172,21 @@ class ViewExchange:
             if sender_claim is not None:
                 known, earlier = (
                     self._disks.known(sender_claim),
-                    self._disks.known_before(sender_claim),
+                    self._disks.commit_count_before_restart(sender_claim),
                 )
                 view = replace(view, known_commits=known, earlier_commits=earlier)
             self._out.send(
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
             )
-        elif self._shows_older_copy(body):
-            self._members.halt_as_older_copy(sender)
+        elif self._shows_own_disk_outdated(body):
+            self._members.halt_for_outdated_disk(sender)
             return
         else:
             if body.at in self._seeds:
                 self._reached_seeds.add(body.at)
             if sender_claim is not None and sender in self._members.founders.names:
                 self._disks.checked_by.add(sender)
-        self._members.founders.accept_view(body, sender)
+        self._members.founders.record_matching_voters(body, sender)
         if sender_claim is not None:
             self._disks.record_commits(sender_claim, body.commits)
         for claim in body.claims:
@@ -194,7 +194,7 @@ class ViewExchange:
         if body.whole and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
-    def _shows_older_copy(self, response: PushPull) -> bool:
+    def _shows_own_disk_outdated(self, response: PushPull) -> bool:
         """Return whether a peer's response shows that this node's disk is an outdated copy, such as
         a backup.
 
@@ -207,7 +207,7 @@ class ViewExchange:
             or 0 < disks.commits_at_boot < response.earlier_commits
         )
 
-    def reject_founders(self, packet: Packet, view: PushPull, source: Address) -> None:
+    def reject_voter_mismatch(self, packet: Packet, view: PushPull, source: Address) -> None:
         """Reject a member list from a node that has a different list of voters. If this node is
         still joining the cluster, it stops. Otherwise it keeps running.
         """
@@ -220,7 +220,7 @@ class ViewExchange:
             address = next((c.gossip for c in view.claims if c.name == sender), source)
             answer = self._make_view(is_reply=True, joins=view.joins, at=NOWHERE)
             self._out.send(sender, address, "stream", replace(answer, claims=()))
-        elif view.established and not self._is_established():
+        elif view.established and not self._is_cluster_established():
             founders.halt_as_newcomer(view.founders or (), sender)
 
     def refuse(self, packet: Packet, source: Address) -> None:
@@ -237,7 +237,7 @@ class ViewExchange:
         """Notify an old process that a newer process now uses the same node name. The old process
         then stops.
         """
-        if self._pass_rate_limit(self._notified_at, newer_claim.name):
+        if self._try_acquire_rate_limit(self._notified_at, newer_claim.name):
             self._out.send(newer_claim.name, source, "datagram", Gossip(), claims=(newer_claim,))
 
     def notify_forgotten(self, packet: Packet, known: Claim, source: Address) -> None:
@@ -265,7 +265,7 @@ class ViewExchange:
         if claim.state not in (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED):
             return
         self._reconnector.reset_backoff(claim.gossip)
-        if self._pass_rate_limit(self._notified_at, sender):
+        if self._try_acquire_rate_limit(self._notified_at, sender):
             self._out.send(sender, claim.gossip, "datagram", Gossip(), claims=(claim,))
 
     def _send_refutation(self, peer: NodeId) -> None:
@@ -273,11 +273,11 @@ class ViewExchange:
         current membership record.
         """
         claim = self._members.claims.get(peer)
-        if claim is not None and self._pass_rate_limit(self._refuted_at, peer):
-            own = self._members.own
+        if claim is not None and self._try_acquire_rate_limit(self._refuted_at, peer):
+            own = self._members.own_claim
             self._out.send(peer, claim.gossip, "datagram", Gossip(), claims=(own,))
 
-    def _pass_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
+    def _try_acquire_rate_limit(self, last_sent: dict[NodeId, int], name: NodeId) -> bool:
         """Return whether the rate limit allows another notice to a peer. If so, record the current
         time.
 

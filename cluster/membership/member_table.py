@@ -79,7 +79,7 @@ class MemberTable:
         self._digest_text = ""
         self._hashes[name] = claim_hash
 
-    def drop(self, name: NodeId) -> None:
+    def remove_member(self, name: NodeId) -> None:
         """Delete the record of a member that has left the cluster."""
         claim = self.claims.pop(name)
         self.version += 1
@@ -104,13 +104,13 @@ class MemberTable:
             elif was_listed and not is_listed:
                 names.discard(name)
 
-    def others(self, worst: MemberState) -> tuple[NodeId, ...]:
+    def others(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
 
-        `worst` is the least healthy state to include. For example, `SUSPECT` selects the alive and
+        `worst_state` is the least healthy state to include. For example, `SUSPECT` selects the alive and
         the suspected members.
         """
-        return self._up_to[worst].all()
+        return self._up_to[worst_state].all()
 
     def dead_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the dead and removed members, excluding members that left."""

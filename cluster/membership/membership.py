@@ -24,9 +24,9 @@ from msgspec.structs import replace
 
 from cluster.config import EPOCH_AHEAD_MS_MAX, MS, SECOND, MembershipConfig
 from cluster.facts import MemberChanged, SuspicionRefuted, Via
-from cluster.membership.disks import DiskCommits, ReplacedDisks
-from cluster.membership.founders import Founders
-from cluster.membership.gossip_queue import Rumours
+from cluster.membership.disks import DiskCommitCounts, ReplacedDisks
+from cluster.membership.founders import FoundingVoters
+from cluster.membership.gossip_queue import GossipQueue
 from cluster.membership.member_table import MemberTable
 from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
 from cluster.outbox import Outbox
@@ -68,7 +68,7 @@ class Membership:
         self._config = config
         self.me = out.name
         self.leaving = False
-        self.rumours = Rumours(config.retransmit_mult)
+        self.rumours = GossipQueue(config.retransmit_mult)
         own = Claim(out.name, out.epoch, 0, MemberState.ALIVE, gossip, http_address)
         self.roster = MemberTable(own)
         self.claims = self.roster.claims
@@ -77,8 +77,8 @@ class Membership:
         self.suspicions = Suspicions(out, config, self.roster)
         self._flaps = FlapCounter(out, config)
         self.replaced = ReplacedDisks()
-        self.disks = DiskCommits()
-        self.founders = Founders(out)
+        self.disks = DiskCommitCounts()
+        self.founders = FoundingVoters(out)
         self.since: dict[NodeId, int] = {out.name: 0}
         self.last_heard: dict[NodeId, int] = {}
         self._round_trips: dict[NodeId, int] = {}
@@ -106,7 +106,7 @@ class Membership:
     # --- queries ------------------------------------------------------------------------------
 
     @property
-    def own(self) -> Claim:
+    def own_claim(self) -> Claim:
         """This node's own membership record."""
         return self.claims[self.me]
 
@@ -137,7 +137,7 @@ class Membership:
         """Return the sorted names of the members that haven't left, been removed or drained."""
         return self.roster.ring_members()
 
-    def removed(self) -> tuple[NodeId, ...]:
+    def removed_members(self) -> tuple[NodeId, ...]:
         """Return the sorted names of the members that were removed from the ring and may still
         return.
         """
@@ -189,7 +189,7 @@ class Membership:
             if self.suspicions.refused_at:
                 self.suspicions.clear_refusal(name)
 
-    def note_commits(self, name: NodeId, commits: int) -> None:
+    def record_commit_count(self, name: NodeId, commits: int) -> None:
         """Record how many disk commits a member has made, as reported in the packet that is being
         handled.
         """
@@ -217,7 +217,7 @@ class Membership:
                 if epoch_ok and self._may_replace(claim, old):
                     self._apply(claim, via, sender)
             elif order == known and claim.state is SUSPECT and claim.accuser:
-                self._confirm(claim)
+                self._confirm_suspicion(claim)
 
     def _add_member(self, claim: Claim, via: Via, source: NodeId) -> None:
         if not re.match(NAME_PATTERN, claim.name) or not self._is_epoch_plausible(claim):
@@ -282,7 +282,7 @@ class Membership:
         return claim.disk >= old.disk or not (claim.disk or old.forgotten)
 
     def _on_claim_about_self(self, claim: Claim, source: NodeId) -> None:
-        own = self.own
+        own = self.own_claim
         if claim.epoch > own.epoch:
             if self._is_epoch_plausible(claim):
                 self._out.halt(
@@ -297,7 +297,7 @@ class Membership:
                 )
             return
         if claim.disk > own.disk:
-            self._halt_if_outdated(claim)
+            self._halt_if_disk_outdated(claim)
             return
         removed = claim.state is MemberState.REMOVED and claim.order > self._last_removal
         if removed and own.state is MemberState.ALIVE:
@@ -313,21 +313,21 @@ class Membership:
         if claim.order > own.order:
             raised = replace(own, incarnation=claim.incarnation + 1)
             self._out.emit(SuspicionRefuted(raised.incarnation, claim.state, claim.accuser))
-            self._set(raised)
+            self._store_claim(raised)
             self.rumours.add(raised)
             self.health.change(+1, "refuted")
             self.on_accused(source)
         elif claim.state is not MemberState.ALIVE:
             self.on_accused(source)
 
-    def _halt_if_outdated(self, claim: Claim) -> None:
+    def _halt_if_disk_outdated(self, claim: Claim) -> None:
         """Stop this node because the cluster no longer accepts its data directory. The outdated
         data could bring back deleted keys.
 
         The node keeps running if the membership update is about its current run and the node can
         see a majority of the ring. In that case, a minority wrongly declared the node lost.
         """
-        if claim.epoch == self.own.epoch and self.sees_majority():
+        if claim.epoch == self.own_claim.epoch and self.is_majority_alive():
             return
         if claim.forgotten:
             problem = f"was forgotten (by a command on {claim.accuser})"
@@ -346,7 +346,7 @@ class Membership:
             kind="forgotten" if claim.forgotten else "newer-disk",
         )
 
-    def halt_as_older_copy(self, sender: NodeId) -> None:
+    def halt_for_outdated_disk(self, sender: NodeId) -> None:
         """Halt this node because a peer has shown that its data directory is an older copy."""
         self._out.halt(
             f"{self.me}'s data directory is an older copy than the one that {sender} has "
@@ -362,7 +362,7 @@ class Membership:
         old = self.claims.get(claim.name)
         if old is not None:
             self.replaced.on_claim_replaced(claim, old)
-        self._set(claim)
+        self._store_claim(claim)
         self._out.emit(MemberChanged(claim, old.state if old else None, via, source))
         self.rumours.add(claim)
         if old is None or claim.epoch > old.epoch:
@@ -379,14 +379,14 @@ class Membership:
         if old is None or old.on_ring != claim.on_ring:
             self.on_ring_changed()
         if claim.forgotten:
-            self._trim_forgotten()
+            self._trim_forgotten_members()
             self.on_forgotten()
         if claim.state is MemberState.ALIVE:
             if old is not None and MemberState.ALIVE < old.state < MemberState.LEFT:
                 self._flaps.record_recovery(claim.name)
             self.on_alive(claim.name)
 
-    def _trim_forgotten(self) -> None:
+    def _trim_forgotten_members(self) -> None:
         """Limit the list of permanently lost members to `FORGOTTEN_MAX` entries, by discarding the
         oldest.
         """
@@ -395,11 +395,11 @@ class Membership:
             self._drop(name)
 
     def _drop(self, name: NodeId) -> None:
-        self.roster.drop(name)
+        self.roster.remove_member(name)
         for table in (self.since, self.last_heard):
             table.pop(name, None)
 
-    def _set(self, claim: Claim) -> None:
+    def _store_claim(self, claim: Claim) -> None:
         old = self.claims.get(claim.name)
         if old is None or old.state != claim.state or old.epoch != claim.epoch:
             self.since[claim.name] = self._out.now
@@ -407,7 +407,7 @@ class Membership:
 
     # --- suspicion ----------------------------------------------------------------------------
 
-    def suspect(self, name: NodeId) -> None:
+    def mark_suspect(self, name: NodeId) -> None:
         """Mark a member as suspect because it didn't respond to this node's probe. If the member is
         already a suspect, confirm the suspicion.
         """
@@ -418,13 +418,13 @@ class Membership:
             accused = replace(claim, state=MemberState.SUSPECT, accuser=self.me)
             self._apply(accused, "probe", self.me)
         elif claim.state is MemberState.SUSPECT:
-            self._confirm(replace(claim, accuser=self.me))
+            self._confirm_suspicion(replace(claim, accuser=self.me))
 
-    def _confirm(self, claim: Claim) -> None:
-        if self.suspicions.confirm(claim):
+    def _confirm_suspicion(self, claim: Claim) -> None:
+        if self.suspicions.record_confirmation(claim):
             self.rumours.add(claim)
 
-    def suspicion_expired(self, name: NodeId, late_us: int) -> None:
+    def on_suspicion_timeout(self, name: NodeId, late_us: int) -> None:
         """Declare a suspected member dead, because its timeout has expired. If this node was itself
         paused, extend the timeout instead.
         """
@@ -451,18 +451,18 @@ class Membership:
             # This node was paused, so its view may be out of date.
             self._out.set_timer(("evict", name), self._out.now + self._config.evict_after_us)
             return
-        if self.sees_majority():
+        if self.is_majority_alive():
             removed = replace(claim, state=MemberState.REMOVED, accuser=self.me)
             self._apply(removed, "timer", self.me)
         else:
             self._out.set_timer(("evict", name), self._out.now + SECOND)
 
-    def sees_majority(self) -> bool:
+    def is_majority_alive(self) -> bool:
         """Return whether a majority of the ring's members, including this node, is alive."""
         ring = self.ring_members()
         return 2 * sum(1 for member in ring if self.alive(member)) > len(ring)
 
-    def find_forget_obstacle(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
+    def reason_cannot_forget(self, name: NodeId) -> Literal["unknown", "self", "alive"] | None:
         """Check whether a member may be declared permanently lost. Return None if so, and otherwise
         a reason code such as `alive`.
         """
@@ -473,11 +473,11 @@ class Membership:
             return "self"
         return "alive" if claim.state <= MemberState.SUSPECT else None
 
-    def describe_forget_obstacle(self, name: NodeId) -> str:
+    def format_forget_error(self, name: NodeId) -> str:
         """Return an error message that explains why a member can't be declared permanently lost.
         Return an empty string if nothing prevents it.
         """
-        match self.find_forget_obstacle(name):
+        match self.reason_cannot_forget(name):
             case "unknown":
                 return f"{name} is not a member known to {self.me}"
             case "self":
@@ -505,16 +505,16 @@ class Membership:
         """Announce to the cluster that this node is handing its partitions to other nodes. If `on`
         is false, announce that it accepts partitions again.
         """
-        own = self.own
-        self._announce(replace(own, incarnation=own.incarnation + 1, draining=on))
+        own = self.own_claim
+        self._announce_own_claim(replace(own, incarnation=own.incarnation + 1, draining=on))
         self.on_ring_changed()
 
     def move(self, gossip: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
-        own = self.own
+        own = self.own_claim
         if (own.gossip, own.http_address) == (gossip, http_address) or self.leaving:
             return
-        self._announce(
+        self._announce_own_claim(
             replace(own, incarnation=own.incarnation + 1, gossip=gossip, http_address=http_address)
         )
 
@@ -525,18 +525,18 @@ class Membership:
         empty disk.
         """
         self.leaving = True
-        self._announce(replace(self.own, state=MemberState.LEFT, draining=drained))
+        self._announce_own_claim(replace(self.own_claim, state=MemberState.LEFT, draining=drained))
 
-    def _announce(self, own: Claim) -> None:
-        self._set(own)
-        self._out.emit(MemberChanged(own, MemberState.ALIVE, "operator", self.me))
-        self.rumours.add(own)
+    def _announce_own_claim(self, claim: Claim) -> None:
+        self._store_claim(claim)
+        self._out.emit(MemberChanged(claim, MemberState.ALIVE, "operator", self.me))
+        self.rumours.add(claim)
 
-    def set_disk_epoch(self, disk: int) -> None:
+    def set_disk_epoch(self, disk_epoch: int) -> None:
         """Record when this node's disk was first used, as a boot epoch. Peers receive the value in
         the node's membership record.
         """
-        self._set(replace(self.own, disk=disk))
+        self._store_claim(replace(self.own_claim, disk=disk_epoch))
 
     def restore(self, claims: tuple[Claim, ...]) -> None:
         """Load the members that were saved before a restart as the initial view.
@@ -549,7 +549,7 @@ class Membership:
                 continue
             if claim.state is MemberState.SUSPECT:
                 claim = replace(claim, state=MemberState.ALIVE, accuser=NOBODY)
-            self._set(claim)
+            self._store_claim(claim)
             self._out.emit(MemberChanged(claim, None, "boot", self.me))
             if claim.state is MemberState.DEAD:
                 self._out.set_timer(

@@ -117,7 +117,7 @@ class Prober:
         number, now = self._number, self._out.now
         probe = self._probes[number] = Probe(number, target, claim.epoch, now)
         self._running[target] = number
-        probe.cause = self._ping(number, target, claim.gossip)
+        probe.cause = self._send_ping(number, target, claim.gossip)
         self._out.set_timer(("ping", str(number)), now + self._health.probe_timeout_us)
         self._out.set_timer(("probed", str(number)), now + self._probe_duration_us(target))
 
@@ -143,11 +143,11 @@ class Prober:
             deadline = max(now, probe.started + config.probe_period_us)
             self._out.set_timer(("probed", number), deadline)
 
-    def _ping(self, number: int, target: NodeId, address: Address) -> tuple[FactId, ...]:
+    def _send_ping(self, ping_id: int, target: NodeId, address: Address) -> tuple[FactId, ...]:
         claim = self._members.claims.get(target)
         is_suspected = claim is not None and claim.state is not MemberState.ALIVE
         claims = (claim,) if claim is not None and is_suspected and self._config.buddy else ()
-        ping = Ping(number, target, self._members.disks.commits)
+        ping = Ping(ping_id, target, self._members.disks.commits)
         return self._out.send(
             target, address, "datagram", ping, claims=claims, piggyback_bytes=PIGGYBACK_BYTES_MAX
         )
@@ -157,7 +157,7 @@ class Prober:
     def on_ping(self, ping: Ping, sender: NodeId, source: Address) -> None:
         """Acknowledge a ping, unless it is meant for a node that previously had this address."""
         if ping.target == self._members.me:
-            self._members.note_commits(sender, ping.commits)
+            self._members.record_commit_count(sender, ping.commits)
             ack = Ack(ping.number, ping.target, self._members.disks.commits)
             self._out.send(sender, source, "datagram", ack, piggyback_bytes=PIGGYBACK_BYTES_MAX)
 
@@ -168,23 +168,23 @@ class Prober:
         self._number += 1
         number = self._number
         self._proxy_pings[number] = ProxyPing(sender, request.number, request.target)
-        self._ping(number, request.target, request.address)
+        self._send_ping(number, request.target, request.address)
         if request.nack:
             due = self._out.now + self._config.nack_after_us
             self._out.set_timer(("nack", str(number)), due)
 
-    def _end_proxy_ping(self, number: int) -> ProxyPing | None:
-        proxied = self._proxy_pings.pop(number, None)
+    def _end_proxy_ping(self, ping_id: int) -> ProxyPing | None:
+        proxied = self._proxy_pings.pop(ping_id, None)
         if proxied is not None:
-            self._out.cancel_timer(("nack", str(number)))
+            self._out.cancel_timer(("nack", str(ping_id)))
         return proxied
 
-    def proxy_ping_timed_out(self, number: int) -> None:
+    def proxy_ping_timed_out(self, ping_id: int) -> None:
         """Handle the timeout of a ping that was sent on behalf of another node, by sending that
         node a negative acknowledgement. If the target responds later, its response is still
         forwarded.
         """
-        proxied = self._proxy_pings.get(number)
+        proxied = self._proxy_pings.get(ping_id)
         if proxied is not None:
             self._send_to_requester(proxied, Nack(proxied.number, proxied.target))
 
@@ -197,7 +197,7 @@ class Prober:
         """Handle the response to a ping, and complete the probe. If the ping was sent on behalf of
         another node, forward the response to that node instead.
         """
-        self._members.note_commits(sender, ack.commits)
+        self._members.record_commit_count(sender, ack.commits)
         proxied = self._end_proxy_ping(ack.number)
         if proxied is not None:
             self._send_to_requester(proxied, Ack(proxied.number, ack.target))
@@ -224,16 +224,16 @@ class Prober:
         if probe is not None and probe.target == nack.target:
             probe.nacked.add(sender)
 
-    def ping_timed_out(self, number: int, late_us: int) -> None:
+    def on_ping_timeout(self, ping_id: int, late_us: int) -> None:
         """Ask other members to ping a target that missed a direct ping (SWIM's ping-req)."""
-        probe = self._probes.get(number)
+        probe = self._probes.get(ping_id)
         if probe is None:
             return
         if late_us > self._config.stall_us:
             # This node was paused, so the response may be unread. Restart the probe, because its
             # final timer might not be late enough to detect the pause.
             self._remove_probe(probe)
-            self._out.cancel_timer(("probed", str(number)))
+            self._out.cancel_timer(("probed", str(ping_id)))
             self.probe(probe.target)
             return
         claim = self._members.claims[probe.target]
@@ -250,16 +250,16 @@ class Prober:
                 helper,
                 self._members.address(helper),
                 "datagram",
-                PingReq(number, probe.target, claim.gossip, self._config.nacks),
+                PingReq(ping_id, probe.target, claim.gossip, self._config.nacks),
                 about=probe.target,
                 piggyback_bytes=PIGGYBACK_BYTES_MAX,
             )
 
-    def probe_ended(self, number: int, late_us: int) -> None:
+    def on_probe_timeout(self, ping_id: int, late_us: int) -> None:
         """Mark a member as suspect because its probe got no response. If this node was paused
         during the probe, repeat the probe instead.
         """
-        probe = self._probes.get(number)
+        probe = self._probes.get(ping_id)
         if probe is None:
             return
         self._remove_probe(probe)
@@ -271,7 +271,7 @@ class Prober:
             return
         self._out.set_causes(probe.cause)
         self._update_local_health(probe)
-        self._members.suspect(probe.target)
+        self._members.mark_suspect(probe.target)
 
     def _update_local_health(self, probe: Probe) -> None:
         """Lower this node's trust in its own failure detector after a failed probe, by raising its

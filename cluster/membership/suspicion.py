@@ -131,7 +131,7 @@ class Suspicions:
         if self._active.pop(name, None) is not None:
             self._out.cancel_timer(("suspect", name))
 
-    def confirm(self, claim: Claim) -> bool:
+    def record_confirmation(self, claim: Claim) -> bool:
         """Record that another node suspects the same member. Return True if this confirmation is
         new and should be gossiped.
         """

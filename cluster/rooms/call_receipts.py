@@ -55,7 +55,7 @@ class CallReceipts:
             return False
         return request.write_id.write in self._replies or has_receipt(self.receipts, request)
 
-    def earlier_reply(self, request: RoomRequest) -> bytes | None:
+    def cached_reply(self, request: RoomRequest) -> bytes | None:
         """Return the reply to an earlier attempt of a request, or None if it isn't available."""
         return None if request.write_id is None else self._replies.get(request.write_id.write)
 

@@ -44,9 +44,9 @@ from cluster.rooms.call_receipts import CallReceipts, add_receipt, has_receipt
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import PendingCallbacks, QueuedMessage, RoomProcess, pop_expired
 from cluster.rooms.quarantine import quarantine_message
-from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
+from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
 from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
-from cluster.rooms.user_rooms import UserRooms, refusal_for
+from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, join_receipts, trim_receipts
@@ -173,7 +173,7 @@ class RoomClaims:
         claim.token_floor = max(claim.token_floor, token_floor)
         for message in messages:
             if len(claim.queue) >= self._config.mailbox_max:
-                self._runner.refuse_full(message.caller, name)
+                self._runner.reject_mailbox_full(message.caller, name)
             else:
                 claim.queue.append(message)
         if received is not None and all(
@@ -186,7 +186,7 @@ class RoomClaims:
     def _start_attempt(self, claim: RoomClaim) -> None:
         if (
             claim.name not in self._active
-            and self._occupied_slots(claim) >= self._config.claims_parallel
+            and self._count_other_acquisitions(claim) >= self._config.claims_parallel
         ):
             claim.step = "waiting"
             self._enqueue(claim)
@@ -195,11 +195,11 @@ class RoomClaims:
         if claim.skip_read and len(claim.handoffs) == 1:
             claim.number += 1
             claim.skip_read = False
-            self._merge_and_write(claim, EMPTY)
+            self._merge_and_take_ownership(claim, EMPTY)
         else:
-            self._read_record(claim)
+            self._read_room_record(claim)
 
-    def _occupied_slots(self, claim: RoomClaim) -> int:
+    def _count_other_acquisitions(self, claim: RoomClaim) -> int:
         """Return how many other rooms are being acquired, for checking whether the concurrency
         limit lets `claim` start.
 
@@ -211,7 +211,7 @@ class RoomClaims:
             return len(self._active)
         return sum(self.open[name].step != "bringing" for name in self._active)
 
-    def _read_record(self, claim: RoomClaim) -> None:
+    def _read_room_record(self, claim: RoomClaim) -> None:
         claim.number += 1
         claim.step = "reading"
         on_response = partial(self._on_record_read, claim, claim.number)
@@ -222,7 +222,7 @@ class RoomClaims:
             claim.queued = True
             self._ready.append(claim.name)
 
-    def _retry(self, claim: RoomClaim, reason: str = "") -> None:
+    def _retry_with_backoff(self, claim: RoomClaim, reason: str = "") -> None:
         """Abandon the current attempt and schedule another with exponential backoff."""
         claim.last_error = reason or claim.last_error
         claim.tries += 1
@@ -230,9 +230,9 @@ class RoomClaims:
         claim.step = "waiting"
         claim.due = self._out.now + (self._config.claim_retry_us << min(claim.tries - 1, 4))
         self._active.discard(claim.name)
-        self._start_waiting()
+        self._start_queued_attempts()
 
-    def _start_waiting(self) -> None:
+    def _start_queued_attempts(self) -> None:
         """Start queued attempts to acquire rooms until the concurrency limit is reached.
 
         The store can reject a request immediately, which ends the attempt and calls this method
@@ -251,7 +251,7 @@ class RoomClaims:
                 self._start_attempt(claim)
         self._starting = False
 
-    def drop(self, claim: RoomClaim, refusal: Refusal) -> None:
+    def abandon_acquisition(self, claim: RoomClaim, refusal: Refusal) -> None:
         """Stop trying to acquire a room, and reject the room's queued messages with `refusal`."""
         self.open.pop(claim.name, None)
         self._active.discard(claim.name)
@@ -262,17 +262,17 @@ class RoomClaims:
 
     # --- reading the room's record --------------------------------------------------------------
 
-    def _is_stale(self, claim: RoomClaim, attempt: int) -> bool:
+    def _is_attempt_stale(self, claim: RoomClaim, attempt: int) -> bool:
         """Return whether an attempt to acquire a room is obsolete, because it was abandoned or a
         newer attempt replaced it. `attempt` identifies the attempt.
         """
         return claim.number != attempt or self.open.get(claim.name) is not claim
 
     def _on_record_read(self, claim: RoomClaim, attempt: int, response: ClientResponse) -> None:
-        if self._is_stale(claim, attempt):
+        if self._is_attempt_stale(claim, attempt):
             return
         if not isinstance(response, ReadResponse):
-            self._retry(claim, _failure_detail(response))
+            self._retry_with_backoff(claim, _failure_detail(response))
             return
         records = [c for s in response.versions.siblings if (c := decode_checkpoint(s)) is not None]
         if not records:
@@ -280,7 +280,7 @@ class RoomClaims:
         highest = max((c.token for c in records), default=NO_TOKEN)
         process = self._runner.running.get(claim.name)
         if self._must_recall(claim, highest, process):
-            self._recall(claim, highest)
+            self._request_handoff(claim, highest)
         elif not (records or claim.handoffs or process) and not self._is_absence_conclusive(
             claim, response
         ):
@@ -288,9 +288,9 @@ class RoomClaims:
                 f"not applied: cannot determine whether {claim.name} is open, because too few "
                 "owners of its record responded"
             )
-            self.drop(claim, Refusal(503, "not known", reason))
+            self.abandon_acquisition(claim, Refusal(503, "not known", reason))
         else:
-            self._merge_and_write(claim, response.versions)
+            self._merge_and_take_ownership(claim, response.versions)
 
     def _discard_closed_handoffs(self, claim: RoomClaim, deleted: Context) -> None:
         """Discard the received handoffs of a room that has since been closed.
@@ -333,7 +333,7 @@ class RoomClaims:
         claim.recalled_at = claim.recalled_at or self._out.now
         return self._out.now - claim.recalled_at < self._config.bring_us
 
-    def _recall(self, claim: RoomClaim, highest: Token) -> None:
+    def _request_handoff(self, claim: RoomClaim, highest: Token) -> None:
         claim.step = "bringing"
         claim.due = self._out.now + self._config.move_timeout_us
         holder = NodeId(highest.node)
@@ -347,7 +347,7 @@ class RoomClaims:
         claim = self.open.get(name)
         if claim is not None and claim.step == "bringing":
             claim.stopped_token = token
-            self._read_record(claim)
+            self._read_room_record(claim)
 
     def on_handoff(self, received: ReceivedRoom) -> None:
         """Handle a room handoff from another node, whether or not this node requested it."""
@@ -355,11 +355,11 @@ class RoomClaims:
         claim = self.open.get(name)
         self.start(name, "moved", received=received)
         if claim is not None and claim.step == "bringing":
-            self._read_record(claim)
+            self._read_room_record(claim)
 
     # --- writing the claim ----------------------------------------------------------------------
 
-    def _merge_and_write(self, claim: RoomClaim, versions: Versions) -> None:
+    def _merge_and_take_ownership(self, claim: RoomClaim, versions: Versions) -> None:
         """Merge all known states of the room, and write a record that makes this node the room's
         owner. The record has a higher fencing token than all earlier records.
         """
@@ -370,14 +370,14 @@ class RoomClaims:
             self._merge_into_running(claim, process, records, versions.context)
             return
         if not claim.handoffs and all(record.failed for record in records):
-            self._acknowledge_repeats(claim)
-        newest = self._defining_record(claim, records, versions.context)
+            self._ack_duplicate_requests(claim)
+        newest = self._find_defining_checkpoint(claim, records, versions.context)
         if newest is None:
             return
         behaviour = BEHAVIOURS.get(newest.behaviour)
         if behaviour is None:
-            reason = unknown_behaviour(self._out.name, newest.behaviour)[:256]
-            self.drop(claim, Refusal(400, "unknown behaviour", reason))
+            reason = unknown_room_kind_message(self._out.name, newest.behaviour)[:256]
+            self.abandon_acquisition(claim, Refusal(400, "unknown behaviour", reason))
             return
         superseded = max(
             [newest.token, *(c.token for c in records), *(g.handoff.token for g in claim.handoffs)]
@@ -396,15 +396,15 @@ class RoomClaims:
             state = self._initial_state(claim, behaviour, newest, records, token)
         except UnknownMessageError as error:
             refusal = Refusal(400, "not understood", f"not opened: {error}"[:256])
-            self.drop(claim, refusal)
+            self.abandon_acquisition(claim, refusal)
             return
         except Exception as error:  # A behaviour can raise any exception.
             reason = f"its state cannot be restored: {type(error).__name__}"
-            self.drop(claim, Refusal(500, "damaged", f"{claim.name}: {reason}"))
+            self.abandon_acquisition(claim, Refusal(500, "damaged", f"{claim.name}: {reason}"))
             return
-        self._write_claim(claim, replace(claimed, state=state))
+        self._write_ownership_record(claim, replace(claimed, state=state))
 
-    def _acknowledge_repeats(self, claim: RoomClaim) -> None:
+    def _ack_duplicate_requests(self, claim: RoomClaim) -> None:
         """Respond to the `open` and `close` requests that were applied before the room stopped, so
         that a late attempt doesn't open the room again.
         """
@@ -422,7 +422,7 @@ class RoomClaims:
         opener = next((m.request for m in claim.queue if m.request.act == "open"), None)
         return receipts if opener is None else add_receipt(receipts, opener, self._out.now)
 
-    def _defining_record(
+    def _find_defining_checkpoint(
         self, claim: RoomClaim, records: list[Checkpoint], context: Context
     ) -> Checkpoint | None:
         """Return the stored record that determines the room's kind and its durability setting.
@@ -448,7 +448,7 @@ class RoomClaims:
             newest = Checkpoint(opener.behaviour, opener.keep, NO_TOKEN, opener.message, None)
         if newest is None:
             reason = f"room {claim.name} was never opened, or has been closed"
-            self.drop(claim, Refusal(404, "no such room", reason))
+            self.abandon_acquisition(claim, Refusal(404, "no such room", reason))
         return newest
 
     def _reject_quarantined(self, claim: RoomClaim, record: Checkpoint, context: Context) -> None:
@@ -458,7 +458,9 @@ class RoomClaims:
         closers = [message for message in claim.queue if message.request.act == "close"]
         for closer in closers:
             claim.queue.remove(closer)
-        self.drop(claim, Refusal(409, "given up", quarantine_message(claim.name, record.reason)))
+        self.abandon_acquisition(
+            claim, Refusal(409, "given up", quarantine_message(claim.name, record.reason))
+        )
 
         def on_deleted(response: ClientResponse) -> None:
             result = response if isinstance(response, Refusal) else UNKNOWN_OUTCOME
@@ -518,9 +520,9 @@ class RoomClaims:
         )
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
-            self._write_claim(claim, replace(claimed, state=states[0]))
+            self._write_ownership_record(claim, replace(claimed, state=states[0]))
             return
-        on_result = partial(self._on_first_state, claim, claim.number, claimed)
+        on_result = partial(self._on_initial_state_ready, claim, claim.number, claimed)
         if states:
             self.user_rooms.merge(behaviour, claim.name, states, on_result)
         else:
@@ -536,18 +538,18 @@ class RoomClaims:
         """
         claim.step = "writing"
         self._active.discard(claim.name)
-        self._start_waiting()
+        self._start_queued_attempts()
 
-    def _on_first_state(
+    def _on_initial_state_ready(
         self, claim: RoomClaim, attempt: int, claimed: ClaimedRoom, result: JobResult
     ) -> None:
-        if self._is_stale(claim, attempt):
+        if self._is_attempt_stale(claim, attempt):
             return
         if result.state is not None:
             self._active.add(claim.name)
-            self._write_claim(claim, replace(claimed, state=result.state))
+            self._write_ownership_record(claim, replace(claimed, state=result.state))
             return
-        self.drop(claim, refusal_for(result, "not opened"))
+        self.abandon_acquisition(claim, refusal_for_failed_job(result, "not opened"))
         if claimed.newest.token == NO_TOKEN:
             return  # The room has no record, so only another `open` request tries again.
         failures = self.user_rooms.failures
@@ -579,10 +581,10 @@ class RoomClaims:
         number = claim.number
 
         def on_result(result: JobResult) -> None:
-            if self._is_stale(claim, number):
+            if self._is_attempt_stale(claim, number):
                 return
             if result.state is None or self._runner.running.get(claim.name) is not process:
-                self._retry(claim, result.detail)
+                self._retry_with_backoff(claim, result.detail)
                 return
             claim.merged = states, result.state
             self._merge_into_running(claim, process, records, context)
@@ -593,7 +595,7 @@ class RoomClaims:
         self._wait_for_job(claim)
         return False
 
-    def _write_claim(self, claim: RoomClaim, claimed: ClaimedRoom) -> None:
+    def _write_ownership_record(self, claim: RoomClaim, claimed: ClaimedRoom) -> None:
         claim.step = "writing"
         blob = claimed.behaviour.checkpoint(claimed.state)
         stored_state = blob if claimed.newest.keep == "checkpoint" else None
@@ -606,24 +608,24 @@ class RoomClaims:
         )
         key, value = room_key(claim.name), encode_checkpoint(record)
         put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
-        on_response = partial(self._on_claim_written, claim, claim.number, claimed, len(blob))
+        on_response = partial(self._on_ownership_written, claim, claim.number, claimed, len(blob))
         self._runner.store(put, on_response)
 
-    def _on_claim_written(
+    def _on_ownership_written(
         self,
         claim: RoomClaim,
         attempt: int,
         claimed: ClaimedRoom,
-        size: int,
+        size_bytes: int,
         response: ClientResponse,
     ) -> None:
-        if self._is_stale(claim, attempt):
+        if self._is_attempt_stale(claim, attempt):
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
-            self._retry(claim, _failure_detail(response))
+            self._retry_with_backoff(claim, _failure_detail(response))
             return
         if claim.token_floor >= claimed.token.number:
-            self._retry(claim)
+            self._retry_with_backoff(claim)
             return
         out, now = self._out, self._out.now
         process = RoomProcess(
@@ -637,7 +639,7 @@ class RoomClaims:
             saved_state=claimed.state,
             context=claimed.context,
             since=now,
-            size=size,
+            size=size_bytes,
             queue=claim.queue,
             handoffs=[(g.sender, g.handoff.token, False) for g in claimed.handoffs],
             calls=CallReceipts(claimed.receipts),
@@ -653,13 +655,13 @@ class RoomClaims:
         kind, duration_us = claimed.behaviour.name, now - claim.began
         # The previous node seemed dead when the claim began, but it has since handed off the room.
         reason = "moved" if claim.reason == "died" and claimed.handoffs else claim.reason
-        out.emit(RoomStarted(claim.name, kind, claimed.token, reason, size, duration_us))
+        out.emit(RoomStarted(claim.name, kind, claimed.token, reason, size_bytes, duration_us))
         self._runner.begin(process, created=claim.reason == "opened", revived=claim.revived)
         for late in claim.handoffs[len(claimed.handoffs) :]:
             self.start(claim.name, "moved", received=late)  # This handoff arrived during the write.
         if process.reread:
             self._runner.on_conflict(process)
-        self._start_waiting()
+        self._start_queued_attempts()
 
     def _merge_into_running(
         self, claim: RoomClaim, process: RoomProcess, records: list[Checkpoint], context: Context
@@ -668,7 +670,7 @@ class RoomClaims:
         necessary, this instance also takes a higher fencing token.
         """
         if process.writing or process.status == "moving" or process.close_request is not None:
-            self._retry(claim)
+            self._retry_with_backoff(claim)
             return
         is_built_in = process.pending is None
         if not is_built_in and not self._merge_user_states(claim, process, records, context):
@@ -712,7 +714,7 @@ class RoomClaims:
             process.handoffs += [(g.sender, g.handoff.token, True) for g in claim.handoffs]
         self._runner.set_timers(process)
         self._runner.resume(process)
-        self._start_waiting()
+        self._start_queued_attempts()
 
     # --- periodic work --------------------------------------------------------------------------
 
@@ -731,12 +733,12 @@ class RoomClaims:
                 self._runner.respond(message.caller, refusal)
             home = self._runner.homes.home(claim.name)
             if home not in (self._out.name, None) and claim.name not in self._runner.running:
-                self.drop(claim, misdirected(home))
+                self.abandon_acquisition(claim, make_redirect_refusal(home))
             elif claim.step == "bringing" and claim.due <= now:
-                self._read_record(claim)
+                self._read_room_record(claim)
             elif claim.step == "waiting" and claim.due <= now:
                 self._enqueue(claim)
-        self._start_waiting()
+        self._start_queued_attempts()
         return bool(self.open)
 
     def rows(self) -> list[RoomRow]:
@@ -759,11 +761,11 @@ class RoomClaims:
         ]
 
 
-def misdirected(home: NodeId | None) -> Refusal:
-    """Return a rejection that redirects a call to the node `home` (HTTP 421, "Misdirected
+def make_redirect_refusal(owner: NodeId | None) -> Refusal:
+    """Return a rejection that redirects a call to the node `owner` (HTTP 421, "Misdirected
     Request").
     """
-    return Refusal(421, "elsewhere", home or NOBODY)
+    return Refusal(421, "elsewhere", owner or NOBODY)
 
 
 def _failure_detail(response: ClientResponse) -> str:

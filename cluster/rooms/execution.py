@@ -37,17 +37,17 @@ class WorkerBehaviour(JsonBehaviour):
         """Digest of the rooms file that defines the kind."""
 
 
-def execute(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
+def run_job_encoded(behaviour: JsonBehaviour, job: RoomJob) -> bytes:
     """Run a job, and return its encoded `JobResult`. This function does not raise."""
     try:
-        return _encode(_run(behaviour, job))
+        return _encode(_run_job(behaviour, job))
     except UnknownMessageError as error:
         return _encode(failed("rejected", error_message(error)))
     except CrashError as error:
-        return _encode(failed(_classify(error.__cause__), error_message(error)))
+        return _encode(failed(_classify_failure(error.__cause__), error_message(error)))
     except BaseException as error:
         detail = f"{type(error).__name__}: {error_message(error)}"
-        return _encode(failed(_classify(error), detail))
+        return _encode(failed(_classify_failure(error), detail))
 
 
 def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
@@ -55,24 +55,24 @@ def execute_in_process(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
     to the same limits as a worker's result.
     """
     try:
-        return decode_result(execute(behaviour, job))
+        return decode_result(run_job_encoded(behaviour, job))
     except UNDECODABLE as error:
-        return invalid_result(error)
+        return undecodable_job_result(error)
 
 
-def invalid_result(error: Exception) -> JobResult:
+def undecodable_job_result(error: Exception) -> JobResult:
     """Return a failed job result that reports that a room callback's output couldn't be decoded."""
     return failed("fatal", f"the callback's result is invalid: {error}")
 
 
-def _classify(cause: BaseException | None) -> JobFailure:
+def _classify_failure(cause: BaseException | None) -> JobFailure:
     if isinstance(cause, TookTooLongError):
         return "timeout"
     return "fatal" if isinstance(cause, MemoryError) else "crashed"
 
 
-def _run(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
-    result = _call(behaviour, job)
+def _run_job(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
+    result = _invoke_callback(behaviour, job)
     changed = job.callback in ("merge", "default-merge") or (result.state,) != job.states
     if changed and len(result.state) > job.state_bytes_max:
         size = f"{len(result.state)} of {job.state_bytes_max} bytes"
@@ -85,7 +85,7 @@ def _run(behaviour: JsonBehaviour, job: RoomJob) -> JobResult:
     )
 
 
-def _call(behaviour: JsonBehaviour, job: RoomJob) -> CallbackResult[bytes]:
+def _invoke_callback(behaviour: JsonBehaviour, job: RoomJob) -> CallbackResult[bytes]:
     match job.callback:
         case "call":
             return behaviour.handle_call(job.states[0], job.argument, job.context)
@@ -100,4 +100,4 @@ def _call(behaviour: JsonBehaviour, job: RoomJob) -> CallbackResult[bytes]:
         case "merge":
             return CallbackResult(reduce(behaviour.merge, job.states))
         case "default-merge":
-            return CallbackResult(reduce(behaviour.merge_by_default, job.states))
+            return CallbackResult(reduce(behaviour.merge_without_user_code, job.states))

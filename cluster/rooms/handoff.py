@@ -52,7 +52,7 @@ class Handoffs:
         if process.name not in self._moving:
             self._queued.setdefault(process.name)
 
-    def review(self) -> None:
+    def find_rooms_to_move(self) -> None:
         """Recompute which rooms must move to another node. Call this method whenever the assignment
         of rooms to nodes may have changed.
         """
@@ -62,16 +62,16 @@ class Handoffs:
             home = homes.partition_home(process.partition)
             if process.name in self._moving:
                 if home != process.to:
-                    self._redirect(process, home)
+                    self._change_destination(process, home)
             elif home not in (own_name, None):
                 self._queued[process.name] = None
         self.start_queued()
 
-    def _redirect(self, process: RoomProcess, home: NodeId | None) -> None:
-        """Change the destination of a room that is being moved to the node `home`. If `home` is
+    def _change_destination(self, process: RoomProcess, destination: NodeId | None) -> None:
+        """Change the destination of a room that is being moved to the node `destination`. If `destination` is
         None or this node, cancel the move.
         """
-        if home is None or home == self._out.name:
+        if destination is None or destination == self._out.name:
             del self._moving[process.name]
             self._out.emit(
                 RoomMoveFailed(
@@ -81,7 +81,7 @@ class Handoffs:
             process.status = "starting"
             self.on_lost(process)
         else:
-            process.to = home
+            process.to = destination
             self._send_state(process)
 
     def start_queued(self) -> bool:
@@ -125,7 +125,7 @@ class Handoffs:
             self._send_state(process)
 
     def _send_state(self, process: RoomProcess) -> None:
-        blob = process.blob()
+        blob = process.serialize_state()
         if not process.handoff_at:
             began = RoomMoveBegan(process.name, process.token, process.to, len(blob))
             self._out.emit(began)
@@ -141,7 +141,7 @@ class Handoffs:
             process.keep,
             process.token,
             process.argument,
-            process.blob(),
+            process.serialize_state(),
             process.context,
             is_retry,
             process.calls.receipts,
@@ -161,7 +161,7 @@ class Handoffs:
         del self._moving[process.name]
         if body.by == NO_TOKEN:
             self._runner.remove(process, "closed", f"after it moved to {sender}")
-            self._redirect_queued(process, sender)
+            self._redirect_queued_requests(process, sender)
             self.start_queued()
             return
         out, waiters = self._out, process.waiting
@@ -181,10 +181,10 @@ class Handoffs:
         )
         detail = f"{sender} runs a duplicate" if body.merged_duplicate else f"to {sender}"
         self._runner.remove(process, "lost" if body.merged_duplicate else "moved", detail)
-        self._redirect_queued(process, sender)
+        self._redirect_queued_requests(process, sender)
         self.start_queued()
 
-    def _redirect_queued(self, process: RoomProcess, to: NodeId) -> None:
+    def _redirect_queued_requests(self, process: RoomProcess, to: NodeId) -> None:
         """Redirect the requests that arrived during the move to the room's new node."""
         for message in process.queue:
             self._runner.respond(message.caller, Refusal(421, "elsewhere", to))
@@ -209,8 +209,8 @@ class Handoffs:
         """
         now = self._out.now
         for process in list(self._moving.values()):
-            if not self._runner.homes.reachable(process.to):
-                self._redirect(process, self._runner.homes.home(process.name))
+            if not self._runner.homes.is_reachable(process.to):
+                self._change_destination(process, self._runner.homes.home(process.name))
             elif process.handoff_at and now - process.handoff_at >= self._config.move_timeout_us:
                 self._send_state(process)
         return self.start_queued()

@@ -60,12 +60,12 @@ class JobQueue:
 
     def submit(self, pending: PendingJob) -> None:
         self._queues.setdefault(pending.behaviour.name, deque()).append(pending)
-        self._dispatch()
+        self._dispatch_next_job()
 
-    def warn(self, message: str) -> None:
+    def queue_warning(self, message: str) -> None:
         """Queue a warning to be logged the next time that the worker is idle."""
         self._notices.append(message)
-        self._dispatch()
+        self._dispatch_next_job()
 
     def on_worker_report(self, request_id: RequestId, report: WorkerReport) -> None:
         self.worker_error = report.error
@@ -75,14 +75,14 @@ class JobQueue:
             self._idle_worker = request_id
         else:
             self._out.reply(request_id, None)
-        self._dispatch()
+        self._dispatch_next_job()
 
     def on_timer(self) -> None:
         """Run the current job in this process."""
         if self._running is not None:
             pending, job = self._running
             self._finish(execute_in_process(pending.behaviour, job))
-        self._dispatch()
+        self._dispatch_next_job()
 
     def _finish(self, result: JobResult) -> None:
         if self._running is None:
@@ -93,14 +93,14 @@ class JobQueue:
         pending.on_result(job, result)
         self._running = None
 
-    def _dispatch(self) -> None:
+    def _dispatch_next_job(self) -> None:
         if self._dispatching:
             return  # `build` has submitted a job.
         if self._notices and self._idle_worker is not None:
             self._out.reply(self._idle_worker, WorkerNotice(self._notices.popleft()))
             self._idle_worker = None
         self._dispatching = True
-        while self._running is None and (pending := self._take_next()) is not None:
+        while self._running is None and (pending := self._take_next_job()) is not None:
             job = pending.build()
             if job is None:
                 continue
@@ -112,7 +112,7 @@ class JobQueue:
                 self._out.set_timer(JOB_TIMER, self._out.now + IN_PROCESS_JOB_US)
         self._dispatching = False
 
-    def _take_next(self) -> PendingJob | None:
+    def _take_next_job(self) -> PendingJob | None:
         runnable = [
             kind
             for kind, queue in self._queues.items()

@@ -146,11 +146,11 @@ def join(a: Any, b: Any) -> Any:
                 target[key] = dict(target[key])
                 pending.append((target[key], value))
             else:
-                target[key] = max(target[key], value, key=_rank)
+                target[key] = max(target[key], value, key=_json_sort_key)
     return root[""]
 
 
-def _rank(value: Any) -> tuple[int, Any, bytes]:
+def _json_sort_key(value: Any) -> tuple[int, Any, bytes]:
     """Return a sort key for a JSON value. Values are ordered by type first, with objects highest,
     and lists are ordered by length.
     """
@@ -249,9 +249,9 @@ class JsonBehaviour:
                 f"the merge method of {self.name} failed, so the default merge is used: "
                 f"{self._describe_error(error)}"
             )
-            return self.merge_by_default(first, second)
+            return self.merge_without_user_code(first, second)
 
-    def merge_by_default(self, a: bytes, b: bytes) -> bytes:
+    def merge_without_user_code(self, a: bytes, b: bytes) -> bytes:
         """Merge two states without running any of the user's code."""
         return _encode(join(_decode(a), _decode(b)))
 
@@ -266,15 +266,15 @@ class JsonBehaviour:
 
     def _run_callback(
         self,
-        before: bytes,
-        moment: CallbackContext,
+        encoded_state: bytes,
+        callback_context: CallbackContext,
         method: Callable[[State, RoomContext], Any],
     ) -> CallbackResult[bytes]:
-        state, room = _decode(before), RoomContext(moment)
+        state, room = _decode(encoded_state), RoomContext(callback_context)
         try:
             result = self._run(lambda: method(state, room))
             after = _encode_state(state)
-            if after != before and _decode(after) != state:
+            if after != encoded_state and _decode(after) != state:
                 _check_json_value(state, "state")
             reply = _encode_json(result, "reply")
             if len(reply) > REPLY_BYTES_MAX:
@@ -285,9 +285,9 @@ class JsonBehaviour:
             raise
         except BaseException as error:  # This includes SystemExit and KeyboardInterrupt.
             detail = self._describe_error(error)
-            self._report(f"{moment.room} crashed: {detail}")
+            self._report(f"{callback_context.room} crashed: {detail}")
             raise CrashError(detail) from error
-        next_state = before if after == before else after
+        next_state = encoded_state if after == encoded_state else after
         return CallbackResult(next_state, reply, tuple(room.timers), tuple(room.events))
 
     def _describe_error(self, error: BaseException) -> str:

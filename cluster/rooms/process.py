@@ -145,7 +145,7 @@ class RoomProcess(Struct):
 
     def needs_callback(self, request: RoomRequest) -> bool:
         """Return whether the behaviour has to run in order to handle a request."""
-        return request.act in ("call", "cast") and self.calls.earlier_reply(request) is None
+        return request.act in ("call", "cast") and self.calls.cached_reply(request) is None
 
     @property
     def load(self) -> int:
@@ -165,7 +165,7 @@ class RoomProcess(Struct):
         )
         return run(self.state, message.request.message, self.callback_context(now))
 
-    def blob(self) -> bytes:
+    def serialize_state(self) -> bytes:
         return self.behaviour.checkpoint(self.state)
 
     def record(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
@@ -198,9 +198,9 @@ class RoomProcess(Struct):
         )
 
 
-def pop_expired(messages: deque[QueuedMessage], before: int) -> list[QueuedMessage]:
-    """Remove and return the queued messages that arrived before the time `before`."""
+def pop_expired(messages: deque[QueuedMessage], cutoff_us: int) -> list[QueuedMessage]:
+    """Remove and return the queued messages that arrived before the time `cutoff_us`."""
     removed: list[QueuedMessage] = []
-    while messages and messages[0].at < before:
+    while messages and messages[0].at < cutoff_us:
         removed.append(messages.popleft())
     return removed

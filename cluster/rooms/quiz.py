@@ -160,12 +160,12 @@ class QuizBehaviour:
 
     def awake(self, state: Quiz, moment: CallbackContext) -> CallbackResult[Quiz]:
         """Set the timer that closes the open question."""
-        return CallbackResult(state, wakes=(_close_timer(state.question, moment),))
+        return CallbackResult(state, wakes=(_question_deadline_timer(state.question, moment),))
 
     def handle_call(
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
-        match _single_request(
+        match _extract_only_request(
             _decode_message(
                 _call_decoder, message, "quiz call (expected join, ask, answer or scores)"
             )
@@ -214,7 +214,7 @@ def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, descriptio
         raise UnknownMessageError(f"invalid {description}: {error}") from error
 
 
-def _single_request(
+def _extract_only_request(
     call: _Call,
 ) -> JoinQuiz | AskQuestion | AnswerQuestion | ShowScores | CrashQuiz:
     requests = [
@@ -229,24 +229,24 @@ def _single_request(
     return requests[0]
 
 
-def _close_timer(question: QuizQuestion | None, context: CallbackContext) -> RoomTimer:
+def _question_deadline_timer(question: QuizQuestion | None, context: CallbackContext) -> RoomTimer:
     if question is None or question.closed or question.closes_at < 0:
         return RoomTimer(CLOSE, -1)
     return RoomTimer(CLOSE, max(question.closes_at - context.now, 0))
 
 
-def _is_full(state: Quiz, player: str) -> bool:
+def _is_full_for_player(state: Quiz, player: str) -> bool:
     return player not in state.players and len(state.players) >= PLAYERS_MAX
 
 
-def _full_reply(state: Quiz) -> CallbackResult[Quiz]:
+def _quiz_full_reply(state: Quiz) -> CallbackResult[Quiz]:
     detail = f"the room has {len(state.players)} players, and the limit is {PLAYERS_MAX}"
     return CallbackResult(state, _encode({"full": detail}))
 
 
 def _handle_join(state: Quiz, player: str) -> CallbackResult[Quiz]:
-    if _is_full(state, player):
-        return _full_reply(state)
+    if _is_full_for_player(state, player):
+        return _quiz_full_reply(state)
     after = state if player in state.players else with_player(state, player)
     return CallbackResult(after, _encode({"players": len(after.players)}))
 
@@ -273,7 +273,7 @@ def _handle_ask(state: Quiz, ask: AskQuestion, context: CallbackContext) -> Call
     return CallbackResult(
         with_question(state, question),
         _encode({"question": ask.number}),
-        wakes=(_close_timer(question, context),),
+        wakes=(_question_deadline_timer(question, context),),
         publish=(_encode({"asked": _question_view(question)}),),
     )
 
@@ -293,8 +293,8 @@ def _handle_answer(
             f"question {question.number} has no choice {answer.choice}: there are "
             f"{len(question.choices)} choices, numbered from 0"
         )
-    if _is_full(state, player):
-        return _full_reply(state)
+    if _is_full_for_player(state, player):
+        return _quiz_full_reply(state)
     right = answer.choice == question.right
     after = with_answer(state, context.actor, player, question, right)
     event = {"answered": {"player": player, "answers": after.answers()}}
@@ -315,7 +315,7 @@ def _scoreboard(state: Quiz) -> dict[str, object]:
     return {
         "scores": state.scores(),
         "answers": state.answers(),
-        "right": state.right(),
+        "right": state.correct_answer_count(),
         "players": len(state.players),
         "cheers": state.cheers(),
         "question": None if state.question is None else _question_view(state.question),
@@ -345,13 +345,13 @@ _answer_reply_decoder: Final = msgspec.json.Decoder(_AnswerReply)
 _scores_decoder: Final = msgspec.json.Decoder(_ScoresReply)
 
 
-def short_quiz(room: str, keep: Keep) -> tuple[RoomRequest, ...]:
+def short_quiz(room: str, durability: Keep) -> tuple[RoomRequest, ...]:
     """Return the requests for a short sample quiz. They open a quiz room, ask one question and
-    submit an answer for each player. `keep` is the room's durability setting.
+    submit an answer for each player. `durability` is the room's durability setting.
     """
     calls = (ASK, *(answer(player) for player in range(1, PLAYERS + 1)))
     return (
-        RoomRequest(room, "open", b"{}", keep=keep, again=True),
+        RoomRequest(room, "open", b"{}", keep=durability, again=True),
         *(RoomRequest(room, "call", call, again=True) for call in calls),
     )
 
@@ -385,7 +385,7 @@ All nodes of a cluster need the same kinds, because a room can move to any node.
 """
 
 
-def unknown_behaviour(node: str, name: str) -> str:
+def unknown_room_kind_message(node: str, name: str) -> str:
     """Return the error message for a kind of room that the node doesn't know."""
     advice = "start all nodes with the same --rooms FILE"
     return f"{node} has no room kind {name!r} (available: {', '.join(BEHAVIOURS)}); {advice}"

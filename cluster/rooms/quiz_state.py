@@ -88,7 +88,7 @@ class Quiz(Struct, frozen=True):
     def answers(self) -> int:
         return sum(ledger.answers for ledger in self.counters.values())
 
-    def right(self) -> int:
+    def correct_answer_count(self) -> int:
         return sum(ledger.right for ledger in self.counters.values())
 
     def cheers(self) -> int:
@@ -147,13 +147,13 @@ def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
     return Quiz(
         title=max(a.title, b.title),
         players=a.players | b.players,
-        question=_max_question(a.question, b.question),
+        question=_later_question(a.question, b.question),
         counters=ledgers,
         answered=_keep_latest(given),
     )
 
 
-def _max_question(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
+def _later_question(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
     if a is None or b is None:
         return b if a is None else a
     return max(a, b)
@@ -176,26 +176,26 @@ def _keep_latest(answers: dict[int, dict[str, bool]]) -> dict[int, dict[str, boo
     return {number: answers[number] for number in sorted(answers)[-REMEMBERED_QUESTIONS:]}
 
 
-class _PackedLedger(Struct, frozen=True, array_like=True):
+class _StoredProcessCounts(Struct, frozen=True, array_like=True):
     answers: CounterValue
     right: CounterValue
     cheers: CounterValue
     scores: tuple[tuple[NameIndex, CounterValue], ...]
 
 
-class _Packed(Struct, frozen=True, array_like=True):
+class _StoredQuiz(Struct, frozen=True, array_like=True):
     """The stored form of a quiz, in which each player name appears once and is referenced by index."""
 
     title: str
     names: tuple[str, ...]
     question: QuizQuestion | None
-    ledgers: dict[str, _PackedLedger]
+    ledgers: dict[str, _StoredProcessCounts]
     given: dict[int, tuple[tuple[NameIndex, ...], tuple[NameIndex, ...]]]
     """Indexes of the players who answered incorrectly and correctly, by question number."""
 
 
 _encoder: Final = msgspec.msgpack.Encoder()
-_decoder: Final = msgspec.msgpack.Decoder(_Packed)
+_decoder: Final = msgspec.msgpack.Decoder(_StoredQuiz)
 
 
 def encode_quiz(quiz: Quiz) -> bytes:
@@ -205,7 +205,7 @@ def encode_quiz(quiz: Quiz) -> bytes:
     names = tuple(sorted(quiz.players))
     index_of = {name: index for index, name in enumerate(names)}
     ledgers = {
-        actor: _PackedLedger(
+        actor: _StoredProcessCounts(
             ledger.answers,
             ledger.right,
             ledger.cheers,
@@ -220,7 +220,7 @@ def encode_quiz(quiz: Quiz) -> bytes:
         )
         for number, results in sorted(quiz.answered.items())
     }
-    return _encoder.encode(_Packed(quiz.title, names, quiz.question, ledgers, given))
+    return _encoder.encode(_StoredQuiz(quiz.title, names, quiz.question, ledgers, given))
 
 
 def _player_indexes(

@@ -26,7 +26,7 @@ from cluster.values.rooms import NO_TOKEN, Checkpoint, Token, decode_checkpoint,
 from cluster.values.versions import Record
 
 
-class RoomHomes:
+class RoomPlacement:
     """Computes and caches which node should run each room, based on the ring and the membership."""
 
     def __init__(self, config: Config, members: Membership, placement: Placement) -> None:
@@ -59,18 +59,18 @@ class RoomHomes:
             self._cached_view = self.view
             self._cache.clear()
         if partition not in self._cache:
-            self._cache[partition] = self._first_usable(partition)
+            self._cache[partition] = self._first_usable_node(partition)
         return self._cache[partition]
 
-    def _first_usable(self, partition: int) -> NodeId | None:
+    def _first_usable_node(self, partition: int) -> NodeId | None:
         ring = self._placement.ring
         for name in ring.owners[partition]:
-            if name == self._members.me or self.reachable(name):
+            if name == self._members.me or self.is_reachable(name):
                 return name
-        fallbacks = ring.ranking(partition) if self._placement.uses_fallbacks else ()
-        return next((n for n in fallbacks if n == self._members.me or self.reachable(n)), None)
+        fallbacks = ring.preference_list(partition) if self._placement.uses_fallbacks else ()
+        return next((n for n in fallbacks if n == self._members.me or self.is_reachable(n)), None)
 
-    def reachable(self, name: NodeId) -> bool:
+    def is_reachable(self, name: NodeId) -> bool:
         """Return whether the named member is alive or only suspect."""
         state = self._members.state(name)
         return state is not None and state <= SUSPECT
@@ -80,7 +80,7 @@ class RoomHomes:
         running. That is possible if its node is reachable and hasn't restarted.
         """
         claim = self._members.claims.get(NodeId(token.node))
-        return claim is not None and self.reachable(claim.name) and claim.epoch == token.epoch
+        return claim is not None and self.is_reachable(claim.name) and claim.epoch == token.epoch
 
 
 class KnownRoom(Struct):

@@ -29,7 +29,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox
 from cluster.rooms.process import Caller
-from cluster.rooms.registry import RoomHomes
+from cluster.rooms.registry import RoomPlacement
 from cluster.rooms.runner import RoomRunner
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.receipts import derive_write_id
@@ -93,7 +93,7 @@ class RoomRouter:
         out: Outbox,
         config: RoomsConfig,
         members: Membership,
-        homes: RoomHomes,
+        homes: RoomPlacement,
         runner: RoomRunner,
     ) -> None:
         self._out = out
@@ -115,7 +115,7 @@ class RoomRouter:
         if refusal is not None:
             self._out.reply(request_id, refusal)
             return
-        number = self._runner.ids.next()
+        number = self._runner.ids.next_id()
         call = self._calls[number] = OpenCall(request_id, request, self._out.now)
         self._route(number, call)
 
@@ -138,7 +138,7 @@ class RoomRouter:
     def _route(self, number: int, call: OpenCall) -> None:
         home = call.hint or self._homes.home(call.request.room) or NOBODY
         call.hint = NOBODY
-        if home == NOBODY or (home != self._out.name and not self._homes.reachable(home)):
+        if home == NOBODY or (home != self._out.name and not self._homes.is_reachable(home)):
             call.retry_at = self._out.now + self._config.tick_us
             return
         call.sent_to, call.retry_at = home, 0
@@ -156,17 +156,17 @@ class RoomRouter:
         body = RoomAsk(number, request, fence, min(call.hops, HOPS_MAX))
         self._out.send(home, self._members.address(home), "stream", body)
 
-    def on_call_response(self, number: int, response: RoomResponse | Refusal) -> None:
+    def on_call_response(self, call_id: int, response: RoomResponse | Refusal) -> None:
         """Handle the response to a client's call to a room. The response comes from the room
         itself, or from a node that doesn't run the room.
         """
-        call = self._calls.get(number)
+        call = self._calls.get(call_id)
         if call is None:
             return
         if isinstance(response, Refusal) and response.status == 421:
-            self._on_redirect(number, call, NodeId(response.detail))
+            self._on_redirect(call_id, call, NodeId(response.detail))
             return
-        del self._calls[number]
+        del self._calls[call_id]
         if (
             call.maybe_applied
             and isinstance(response, Refusal)
@@ -179,16 +179,16 @@ class RoomRouter:
             self._record_token(call.request.room, response.token)
         self._out.reply(call.request_id, response)
 
-    def _on_redirect(self, number: int, call: OpenCall, home: NodeId) -> None:
+    def _on_redirect(self, call_id: int, call: OpenCall, target: NodeId) -> None:
         """Handle a redirect for a call to a room. The call reached a node that doesn't run the
         room, so it hasn't been applied.
         """
         call.hops += 1
         call.forwarded = False
-        known = home == self._out.name or home in self._members.claims
-        if known and home != call.sent_to and call.hops < HOPS_MAX:
-            call.hint = home
-            self._route(number, call)
+        known = target == self._out.name or target in self._members.claims
+        if known and target != call.sent_to and call.hops < HOPS_MAX:
+            call.hint = target
+            self._route(call_id, call)
         else:
             call.hops = 0
             call.retry_at = self._out.now + self._config.tick_us
@@ -199,7 +199,7 @@ class RoomRouter:
         if token > self._fences.get(room, NO_TOKEN):
             self._fences[room] = token
 
-    def _on_target_lost(self, number: int, call: OpenCall) -> None:
+    def _on_target_lost(self, call_id: int, call: OpenCall) -> None:
         """Handle the failure of the node that received a call. Retry if that is safe, and otherwise
         report an unknown outcome.
         """
@@ -207,7 +207,7 @@ class RoomRouter:
             call.maybe_applied = call.maybe_applied or call.forwarded
             call.retry_at = self._out.now
             return
-        del self._calls[number]
+        del self._calls[call_id]
         detail = f"the outcome is unknown: {call.sent_to} became unreachable during the call"
         self._out.reply(call.request_id, Refusal(504, "unknown", detail))
 
@@ -221,13 +221,13 @@ class RoomRouter:
             elif call.retry_at:
                 if call.retry_at <= now:
                     self._route(number, call)
-            elif call.sent_to != self._out.name and not self._homes.reachable(call.sent_to):
+            elif call.sent_to != self._out.name and not self._homes.is_reachable(call.sent_to):
                 self._on_target_lost(number, call)
         for query in list(self._queries.values()):
             # A member that has left runs no rooms. The query doesn't wait for a dead member but
             # reports it as silent, because no other node might list its rooms yet.
             query.pending = {n for n in query.pending if self._members.state(n) in MAY_RUN_ROOMS}
-            if query.due <= now or not any(map(self._homes.reachable, query.pending)):
+            if query.due <= now or not any(map(self._homes.is_reachable, query.pending)):
                 self._finish_query(query)
         return bool(self._calls or self._queries)
 
@@ -248,7 +248,7 @@ class RoomRouter:
             detail = "too many requests for the room list are pending. Try again later"
             self._out.reply(request_id, Refusal(503, "overload", detail))
             return
-        number = self._runner.ids.next()
+        number = self._runner.ids.next_id()
         others = self._members.others(MemberState.SUSPECT)
         unasked = frozenset(self._members.others(MemberState.DEAD)) - set(others)
         rows = [(self._out.name, row) for row in self.rows()]

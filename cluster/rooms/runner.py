@@ -42,7 +42,7 @@ from cluster.rooms.process import (
     WaitingReply,
     pop_expired,
 )
-from cluster.rooms.registry import RoomHomes, RoomRegistry
+from cluster.rooms.registry import RoomPlacement, RoomRegistry
 from cluster.store.coordinator import Coordinator
 from cluster.store.operations import ClientResponse, DataRequest, ReplyTo
 from cluster.values.members import NOBODY
@@ -59,7 +59,7 @@ from cluster.values.snapshot import RoomCounts
 from cluster.values.versions import Context, join_contexts
 
 
-class CallNumbers:
+class CallIdSequence:
     """A sequence of identifiers for pending calls and queries, which are unique until the node
     restarts.
     """
@@ -67,12 +67,12 @@ class CallNumbers:
     def __init__(self, start: int) -> None:
         self._last = start
 
-    def next(self) -> int:
+    def next_id(self) -> int:
         self._last += 1
         return self._last
 
 
-class _Written(Struct, frozen=True):
+class _PendingCheckpoint(Struct, frozen=True):
     """The content of a checkpoint that is in progress."""
 
     token: Token
@@ -102,7 +102,7 @@ class RoomRunner:
         config: RoomsConfig,
         members: Membership,
         coordinator: Coordinator,
-        homes: RoomHomes,
+        homes: RoomPlacement,
         registry: RoomRegistry,
     ) -> None:
         self._out = out
@@ -111,7 +111,7 @@ class RoomRunner:
         self._coordinator = coordinator
         self.homes = homes
         self.registry = registry
-        self.ids = CallNumbers(out.numbers)
+        self.ids = CallIdSequence(out.numbers)
         self.running: dict[str, RoomProcess] = {}
         self._callbacks: dict[int, OnStored] = {}
         coordinator.operations.on_internal = self._on_store_response
@@ -136,12 +136,12 @@ class RoomRunner:
         """Submit a request to this node's coordinator. `then` receives the response, possibly
         before this method returns.
         """
-        number = self.ids.next()
+        number = self.ids.next_id()
         self._callbacks[number] = then
         self._coordinator.request(ReplyTo(internal=number), request)
 
-    def _on_store_response(self, number: int, response: ClientResponse) -> None:
-        on_response = self._callbacks.pop(number, None)
+    def _on_store_response(self, call_id: int, response: ClientResponse) -> None:
+        on_response = self._callbacks.pop(call_id, None)
         if on_response is not None:
             on_response(response)
 
@@ -163,7 +163,7 @@ class RoomRunner:
     def has_mailbox_space(self, process: RoomProcess) -> bool:
         return process.load < self.config.mailbox_max
 
-    def refuse_full(self, caller: Caller, room: str) -> None:
+    def reject_mailbox_full(self, caller: Caller, room: str) -> None:
         self._refused += 1
         detail = (
             f"not applied: the mailbox of {room} is full ({self.config.mailbox_max} messages). "
@@ -178,7 +178,7 @@ class RoomRunner:
         full.
         """
         if not self.has_mailbox_space(process):
-            self.refuse_full(message.caller, process.name)
+            self.reject_mailbox_full(message.caller, process.name)
         elif process.pending is not None:
             process.queue.append(message)
             self.on_pending(process, process.pending)
@@ -248,11 +248,11 @@ class RoomRunner:
                 self.respond(message.caller, _REOPENED)
             else:
                 process.close_request, process.status = message, "starting"
-                self._close(process)
+                self._delete_room_record(process)
             return
         if not process.needs_callback(request):
-            reply = process.calls.earlier_reply(request) or b""
-            self.conclude(process, message, CallbackResult(process.state, reply))
+            reply = process.calls.cached_reply(request) or b""
+            self.apply_result_and_reply(process, message, CallbackResult(process.state, reply))
             return
         try:
             result = process.step(message, now)
@@ -266,9 +266,9 @@ class RoomRunner:
             self.respond(message.caller, Refusal(500, "crashed", f"not applied: {detail}"))
             self.on_crash(process, detail)
             return
-        self.conclude(process, message, result)
+        self.apply_result_and_reply(process, message, result)
 
-    def conclude(
+    def apply_result_and_reply(
         self, process: RoomProcess, message: QueuedMessage, result: CallbackResult[Any]
     ) -> None:
         """Apply the result of a message and respond to it. If the room has applied an earlier
@@ -280,9 +280,9 @@ class RoomRunner:
             self.apply_result(process, result)
         durable = process.keep == "checkpoint" or request.act == "open"
         calls.record(request, result.reply, self._out.now, changed=changed, durable=durable)
-        self.acknowledge(process, message, result.reply)
+        self.reply_to_message(process, message, result.reply)
 
-    def acknowledge(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
+    def reply_to_message(self, process: RoomProcess, message: QueuedMessage, reply: bytes) -> None:
         """Respond to a message that a room has handled. A one-way message (cast) is acknowledged
         immediately. Any other reply waits until the room's state is as durable as its settings
         require.
@@ -296,9 +296,9 @@ class RoomRunner:
         else:
             self._reply(process, [waiter])
 
-    def apply_result(self, process: RoomProcess, step: CallbackResult[object]) -> None:
-        process.state = step.state
-        for timer in step.wakes:
+    def apply_result(self, process: RoomProcess, result: CallbackResult[object]) -> None:
+        process.state = result.state
+        for timer in result.wakes:
             key = ("room", process.name, timer.word)
             if timer.after_us < 0:
                 process.timers.discard(timer.word)
@@ -307,7 +307,7 @@ class RoomRunner:
                 process.timers.add(timer.word)
                 self._out.set_timer(key, self._out.now + timer.after_us)
         if process.watched_until > self._out.now:
-            process.events += step.publish
+            process.events += result.publish
             del process.events[: -self.config.mailbox_max]
 
     def publish(self, process: RoomProcess, events: list[bytes]) -> None:
@@ -355,7 +355,7 @@ class RoomRunner:
             return
         if process.reread or process.retry_at > self._out.now:
             return
-        blob = process.blob()
+        blob = process.serialize_state()
         if process.stored and len(blob) > self.config.state_bytes_max:
             # Roll back only if the token is stored. Otherwise a merge is in progress, and a
             # rollback would lose changes that the other process has acknowledged.
@@ -369,15 +369,15 @@ class RoomRunner:
         receipts, process.calls.must_save = process.calls.receipts, False
         key = room_key(process.name)
         put = PutRequest(key, value, CONTENT_TYPE, process.context, receipts=receipts)
-        written = _Written(process.token, state, len(blob), stored, receipts)
+        written = _PendingCheckpoint(process.token, state, len(blob), stored, receipts)
         self.store(put, partial(self._on_checkpoint_response, process, written))
 
-    def _roll_back_oversized(self, process: RoomProcess, size: int) -> None:
+    def _roll_back_oversized(self, process: RoomProcess, size_bytes: int) -> None:
         """Roll back an oversized state to the last persisted state, and reject the pending calls.
         None of the discarded changes has been acknowledged.
         """
         detail = (
-            f"not applied: the room's state would be {size} bytes, and the limit is "
+            f"not applied: the room's state would be {size_bytes} bytes, and the limit is "
             f"{self.config.state_bytes_max}"
         )
         waiting, process.waiting = process.waiting, []
@@ -390,9 +390,9 @@ class RoomRunner:
             self.on_pending(process, process.pending)
 
     def _on_checkpoint_response(
-        self, process: RoomProcess, written: _Written, response: ClientResponse
+        self, process: RoomProcess, pending: _PendingCheckpoint, response: ClientResponse
     ) -> None:
-        token, size = written.token, written.size
+        token, size = pending.token, pending.size
         process.writing = False
         waiters, process.in_flight = process.in_flight, []
         events, process.events_in_flight = process.events_in_flight, []
@@ -402,18 +402,18 @@ class RoomRunner:
             return
         if not isinstance(response, WriteResponse) or response.outcome != "ok":
             process.events[:0] = events
-            process.calls.must_save |= written.receipts != process.calls.saved
+            process.calls.must_save |= pending.receipts != process.calls.saved
             self._on_checkpoint_failed(process, waiters, response)
         else:
             self._checkpoints += 1
             process.saved_state, process.size, process.calls.saved = (
-                written.state,
+                pending.state,
                 size,
-                written.receipts,
+                pending.receipts,
             )
             self.update_context(process, response)
             process.tries = process.retry_at = 0
-            if not written.stored and process.token == token:
+            if not pending.stored and process.token == token:
                 process.stored = True
                 self._out.emit(NameClaimed(process.name, token, process.previous_token))
                 self._acknowledge_handoffs(process)
@@ -423,7 +423,7 @@ class RoomRunner:
             self.publish(process, events)
             self._reply(process, waiters)
             if process.close_request is not None:
-                self._close(process)
+                self._delete_room_record(process)
             elif process.reread:
                 self.on_conflict(process)
             elif process.dirty:
@@ -449,7 +449,7 @@ class RoomRunner:
             pause = self.config.claim_retry_us << min(process.tries - 1, 4)
             process.retry_at = self._out.now + pause
         if process.close_request is not None:
-            self._close(process)
+            self._delete_room_record(process)
 
     def update_context(self, process: RoomProcess, response: WriteResponse) -> None:
         """Update the process's causal context from the response to a write.
@@ -464,7 +464,7 @@ class RoomRunner:
             process.unmerged_context = join_contexts(process.unmerged_context, response.context)
             process.reread = True
 
-    def fence(self, process: RoomProcess, higher_token: Token) -> None:
+    def fence_off_process(self, process: RoomProcess, higher_token: Token) -> None:
         """Stop serving a room because another process holds the higher fencing token `higher_token`. The room
         stays paused until the conflict is resolved.
         """
@@ -473,7 +473,7 @@ class RoomRunner:
             self._out.emit(NameFenced(process.name, process.token, higher_token))
             process.token_floor = max(process.token_floor, higher_token.number)
 
-    def _close(self, process: RoomProcess) -> None:
+    def _delete_room_record(self, process: RoomProcess) -> None:
         """Delete the room's record. Do nothing while a checkpoint is in progress, because that
         write would recreate the record.
         """
@@ -529,7 +529,7 @@ class RoomRunner:
         for waiter in waiting:
             self.respond(waiter.caller, UNKNOWN_OUTCOME)
 
-    def store_failed(self, room: str, record: Checkpoint, context: Context) -> None:
+    def store_failure_record(self, room: str, record: Checkpoint, context: Context) -> None:
         """Store a record that marks a room as failed, so that no node starts the room."""
         put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
         self.store(put, lambda _response: None)
@@ -560,7 +560,7 @@ class RoomRunner:
                 self.flush(process)
         return busy
 
-    def take_counts(self, starting: int) -> RoomCounts:
+    def take_counts(self, starting_rooms: int) -> RoomCounts:
         """Return the room statistics for the periodic report, and reset the counters for the next
         interval.
         """
@@ -568,7 +568,7 @@ class RoomRunner:
         loads = [process.load for process in running]
         counts = RoomCounts(
             serving=sum(1 for p in running if p.status == "serving"),
-            starting=starting + sum(1 for p in running if p.status == "starting"),
+            starting=starting_rooms + sum(1 for p in running if p.status == "starting"),
             moving=sum(1 for p in running if p.status == "moving"),
             queued=sum(loads),
             longest=max(loads, default=0),

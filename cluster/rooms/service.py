@@ -30,16 +30,16 @@ from cluster.messages import (
     RoomWatch,
 )
 from cluster.outbox import Outbox
-from cluster.rooms.claims import ReceivedRoom, RoomClaims, misdirected
+from cluster.rooms.claims import ReceivedRoom, RoomClaims, make_redirect_refusal
 from cluster.rooms.execution import WorkerBehaviour
 from cluster.rooms.handoff import Handoffs
 from cluster.rooms.process import Caller, QueuedMessage, RoomProcess
 from cluster.rooms.quarantine import quarantine_message
-from cluster.rooms.quiz import BEHAVIOURS, unknown_behaviour
-from cluster.rooms.registry import RoomHomes, RoomRegistry
+from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
+from cluster.rooms.registry import RoomPlacement, RoomRegistry
 from cluster.rooms.router import RoomRouter
 from cluster.rooms.runner import RoomRunner
-from cluster.rooms.supervisor import Escalate, GiveUp, Restart, StateHeirs, Supervisor
+from cluster.rooms.supervisor import CrashedRoomStates, Escalate, GiveUp, Restart, Supervisor
 from cluster.store.coordinator import Coordinator
 from cluster.store.placement import Placement
 from cluster.store.policy import Policy
@@ -97,7 +97,7 @@ class RoomService:
         self._write_quorum = config.data.write_quorum
         self._members = members
         self.policy: Policy = coordinator.policy
-        self.homes = RoomHomes(config, members, placement)
+        self.homes = RoomPlacement(config, members, placement)
         self.registry = RoomRegistry(config, records)
         runner = self.runner = RoomRunner(
             out, config.rooms, members, coordinator, self.homes, self.registry
@@ -108,7 +108,7 @@ class RoomService:
         self.handoffs = Handoffs(out, members, runner)
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
-        self._heirs: StateHeirs[Any] = StateHeirs(config.rooms)
+        self._heirs: CrashedRoomStates[Any] = CrashedRoomStates(config.rooms)
         self._conflicts: dict[str, None] = {}
         """Rooms on this node whose record another process has written to."""
         self._ticking = False
@@ -121,20 +121,20 @@ class RoomService:
         )
         runner.on_conflict = self._resolve_conflict
         runner.on_written = self.handoffs.on_checkpoint_written
-        runner.on_publish = lambda room, payload: topics.announce(room_topic(room), payload)
+        runner.on_publish = lambda room, payload: topics.publish_internal(room_topic(room), payload)
         runner.on_local = self.router.on_call_response
         self.handoffs.on_lost = lambda process: self.claims.start(process.name, "merged")
         self._topics = topics
         self._watch_due = 0
         self.router.on_here = self._deliver_locally
-        self.router.rows = self.rows
+        self.router.rows = self.status_rows
 
     @property
     def running(self) -> dict[str, RoomProcess]:
         return self.runner.running
 
     @property
-    def supported(self) -> bool:
+    def supports_rooms(self) -> bool:
         """Whether the cluster's architecture supports rooms. Rooms require either replicas that
         merge their data or a single-node architecture.
         """
@@ -144,7 +144,7 @@ class RoomService:
 
     def boot(self) -> None:
         """Start scanning the disk for room records."""
-        if self.supported:
+        if self.supports_rooms:
             self._out.set_timer(SCAN, self._out.now)
 
     def timer(self, key: TimerKey) -> None:
@@ -161,13 +161,13 @@ class RoomService:
             case ["scan"]:
                 if self.registry.scan_next_page():
                     self._out.set_timer(SCAN, self._out.now)
-                self.schedule_review()
+                self.schedule_placement_check()
             case _:
                 pass
 
     def _tick(self) -> None:
-        self._send_watches()
-        has_subscribers = bool(self._topics.subscribers.topics(ROOM_TOPICS))
+        self._announce_subscriptions()
+        has_subscribers = bool(self._topics.subscribers.topics_with_prefix(ROOM_TOPICS))
         busy = [
             has_subscribers,
             self.claims.tick(),
@@ -181,24 +181,24 @@ class RoomService:
     def on_subscribers_changed(self) -> None:
         """Handle a change in the subscribers of a topic on this node."""
         self._watch_due = 0
-        self._send_watches()
+        self._announce_subscriptions()
         self._schedule_tick()
 
-    def _send_watches(self) -> None:
+    def _announce_subscriptions(self) -> None:
         """Tell the node that runs each room that the room has subscribers on this node."""
         now = self._out.now
         if self._watch_due > now:
             return
         self._watch_due = now + self._config.watch_us
-        for topic in self._topics.subscribers.topics(ROOM_TOPICS):
+        for topic in self._topics.subscribers.topics_with_prefix(ROOM_TOPICS):
             room = topic.removeprefix(ROOM_TOPICS)
             home = self.homes.home(room)
             if home == self._out.name:
-                self._on_watch(room)
+                self._on_remote_subscription(room)
             elif home is not None and re.fullmatch(ROOM_NAME_PATTERN, room):
                 self._out.send(home, self._members.address(home), "stream", RoomWatch(room))
 
-    def _on_watch(self, room: str) -> None:
+    def _on_remote_subscription(self, room: str) -> None:
         process = self.running.get(room)
         if process is not None:
             process.watched_until = self._out.now + 2 * self._config.watch_us
@@ -208,7 +208,7 @@ class RoomService:
             self._ticking = True
             self._out.set_timer(TICK, self._out.now + self._config.tick_us)
 
-    def schedule_review(self) -> None:
+    def schedule_placement_check(self) -> None:
         """Schedule a check of which rooms should run on this node. The check runs as soon as the
         node has finished handling the current event.
         """
@@ -224,7 +224,7 @@ class RoomService:
         for name in conflicts:
             if name in self.running:
                 self._resolve_conflict(self.running[name])
-        self.handoffs.review()
+        self.handoffs.find_rooms_to_move()
         for name, known in list(self.registry):
             if name in self.running or known.failed or name in self.claims.open:
                 continue
@@ -232,7 +232,7 @@ class RoomService:
                 self.claims.start(name, "died")
         self._schedule_tick()
 
-    def record_changed(self, partition: int, key: bytes, record: Record | None) -> None:
+    def on_stored_record_changed(self, partition: int, key: bytes, record: Record | None) -> None:
         """Handle a change to a record on this node's disk. `record` is None if the record was
         removed.
         """
@@ -241,7 +241,7 @@ class RoomService:
             return
         process = self.running.get(name)
         if process is None:
-            self.schedule_review()
+            self.schedule_placement_check()
             return
         context = process.context
         unseen = [s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter]
@@ -249,12 +249,12 @@ class RoomService:
             (c := decode_checkpoint(s)) is not None and c.token != process.token for s in unseen
         ):
             self._conflicts.setdefault(name)
-            self.schedule_review()
+            self.schedule_placement_check()
 
     # --- requests -------------------------------------------------------------------------------
 
     def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
-        if not self.supported:
+        if not self.supports_rooms:
             kind = self._out.config.architecture.kind
             detail = (
                 f"the {kind} architecture doesn't support rooms, which require replicas that "
@@ -327,28 +327,28 @@ class RoomService:
             case RoomHandoffAck():
                 self.handoffs.on_ack(body, sender)
             case RoomRecall(room, token):
-                self._on_recall(room, token, sender)
+                self._on_handoff_request(room, token, sender)
             case RoomNotHere(room, token):
                 self.claims.on_room_gone(room, token)
             case RoomWatch(room):
-                self._on_watch(room)
+                self._on_remote_subscription(room)
                 return
             case RoomListAsk(number):
-                survey = RoomListAnswer(number, tuple(self.rows()))
+                survey = RoomListAnswer(number, tuple(self.status_rows()))
                 self._out.send(sender, self._members.address(sender), "stream", survey)
             case RoomListAnswer(number, rows):
                 self.router.on_room_list(number, rows, sender)
         self._schedule_tick()
 
     def _on_remote_call(self, caller: Caller, request: RoomRequest, fence: Token) -> None:
-        if not self.supported or self._members.leaving:
-            self.runner.respond(caller, misdirected(None))
+        if not self.supports_rooms or self._members.leaving:
+            self.runner.respond(caller, make_redirect_refusal(None))
             return
         home = self.homes.home(request.room)
         if request.room in self.running or home == self._out.name:
             self._deliver_locally(caller, request, fence)
         else:
-            self.runner.respond(caller, misdirected(home))
+            self.runner.respond(caller, make_redirect_refusal(home))
 
     def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
         process = self.running.get(handoff.room)
@@ -357,14 +357,14 @@ class RoomService:
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
         is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
-        if not (self.supported and is_home):
+        if not (self.supports_rooms and is_home):
             reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
         self.claims.on_handoff(ReceivedRoom(handoff, sender))
 
-    def _on_recall(self, room: str, token: Token, sender: NodeId) -> None:
+    def _on_handoff_request(self, room: str, token: Token, sender: NodeId) -> None:
         process = self.running.get(room)
         if process is None:
             claim = self.claims.open.get(room)
@@ -384,7 +384,7 @@ class RoomService:
         instance takes ownership of the room or writes to its record.
         """
         if process.token_floor >= process.token.number:
-            self.runner.fence(process, Token(process.token_floor))
+            self.runner.fence_off_process(process, Token(process.token_floor))
         if self.homes.home(process.name) in (self._out.name, None):
             self.claims.start(process.name, "merged")
         else:
@@ -392,10 +392,10 @@ class RoomService:
         self._schedule_tick()
 
     def _fence_and_resolve(self, process: RoomProcess, higher_token: Token) -> None:
-        self.runner.fence(process, higher_token)
+        self.runner.fence_off_process(process, higher_token)
         self._resolve_conflict(process)
 
-    def on_pause(self) -> None:
+    def on_process_paused(self) -> None:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
         meantime, so the node verifies that it still owns each checkpointed room.
         """
@@ -406,7 +406,7 @@ class RoomService:
     def pulse(self) -> None:
         """Handle the node's periodic report, which is late if the node has been paused."""
         if self._was_paused():
-            self.on_pause()
+            self.on_process_paused()
         self._pulse_due = self._out.now + self._out.config.observe.pulse_period_us
 
     def _was_paused(self) -> bool:
@@ -437,9 +437,9 @@ class RoomService:
             case Restart():
                 self._restart(process, "crashed", queue)
             case Escalate():
-                self._escalate(process, queue, decision)
+                self._restart_all_rooms(process, queue, decision)
             case GiveUp():
-                self._give_up(process, queue, decision)
+                self._stop_restarting(process, queue, decision)
 
     def _restart(
         self,
@@ -451,7 +451,7 @@ class RoomService:
         heir = inherited.state if inherited is not None else None
         self.claims.start(process.name, start_reason, messages=queue, inherited_state=heir)
 
-    def _escalate(
+    def _restart_all_rooms(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
     ) -> None:
         """Stop and restart all rooms on this node."""
@@ -472,7 +472,7 @@ class RoomService:
             self._restart(process, "escalated", waiting)
         self._restart(crashed, "escalated", queue)
 
-    def _give_up(
+    def _stop_restarting(
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], decision: GiveUp
     ) -> None:
         """Stop restarting a room that keeps crashing. No node starts the room until a client opens
@@ -492,7 +492,7 @@ class RoomService:
         )
         record = process.record(blob, failed=True, reason=reason)
         if process.pending is None:
-            self.runner.store_failed(process.name, record, process.context)
+            self.runner.store_failure_record(process.name, record, process.context)
         else:
             self.claims.user_rooms.quarantine(process.name, record, process.context)
         detail = quarantine_message(process.name, reason)
@@ -501,7 +501,7 @@ class RoomService:
 
     # --- reporting ------------------------------------------------------------------------------
 
-    def rows(self) -> list[RoomRow]:
+    def status_rows(self) -> list[RoomRow]:
         """Return the status of this node's rooms. The list includes rooms that are running or
         starting here, and stopped rooms that are assigned to this node.
         """
@@ -516,11 +516,11 @@ class RoomService:
                 else row
                 for row in rows
             ]
-        stopped = self._stopped_rows()
+        stopped = self._stopped_room_rows()
         names = {row.room for row in stopped if row.state != "failed"}
         return [row for row in rows if row.room not in names] + stopped
 
-    def _stopped_rows(self) -> list[RoomRow]:
+    def _stopped_room_rows(self) -> list[RoomRow]:
         """Return the status of the rooms that this node should run but can't. Such a room is either
         quarantined after repeated failures or of an unknown kind.
         """
@@ -535,7 +535,7 @@ class RoomService:
             if known.failed:
                 rows.append(replace(row, state="failed", error="given up", detail=known.reason))
             else:
-                detail = unknown_behaviour(own_name, known.behaviour)
+                detail = unknown_room_kind_message(own_name, known.behaviour)
                 rows.append(replace(row, error="unknown behaviour", detail=detail))
         return rows
 
@@ -544,7 +544,7 @@ class RoomService:
         node cannot run.
         """
         digests = (b.digest for b in BEHAVIOURS.values() if isinstance(b, WorkerBehaviour))
-        stopped = self._stopped_rows()
+        stopped = self._stopped_room_rows()
         quarantined = sorted(row.room for row in stopped if row.state == "failed")
         unrunnable = [row for row in stopped if row.state != "failed"]
         return RoomCode(

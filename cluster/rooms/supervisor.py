@@ -91,7 +91,7 @@ class Supervisor:
         # Level 2 stays at its limit for the rest of its window. A second room in a crash loop is
         # then stopped at level 1's limit, without three more restarts of all rooms.
         self._escalations.pop()
-        if self._at_fault(room, now):
+        if self._crashes_most_often(room, now):
             self._room_restarts.clear()
             others = [crash for crash in self._crashes if crash[1] != room]
             self._crashes = deque(others, self._crashes.maxlen)
@@ -108,7 +108,7 @@ class Supervisor:
         restart_times.append(now)
         return len(restart_times)
 
-    def _at_fault(self, room: str, now: int) -> bool:
+    def _crashes_most_often(self, room: str, now: int) -> bool:
         crash_counts: dict[str, int] = {}
         for at, crashed in self._crashes:
             if now - at <= self._window_us:
@@ -124,7 +124,7 @@ class InheritedState(Struct, Generic[S], frozen=True):
     state: S
 
 
-class StateHeirs(Generic[S]):
+class CrashedRoomStates(Generic[S]):
     """Stores the state of crashed rooms that have `keep="heir"` until they restart.
 
     This is modelled on the heir of an ETS table (Erlang/OTP, ets(3), `{heir, Pid, HeirData}`). The

@@ -45,7 +45,7 @@ class UserRooms:
         self._runner = runner
         self.jobs = JobQueue(out)
         self.failures = FailureCounts(runner.config)
-        runner.on_pending = self._schedule
+        runner.on_pending = self._schedule_next_job
 
     # --- initial state --------------------------------------------------------------------------
 
@@ -79,7 +79,7 @@ class UserRooms:
                 on_result(result)
                 return
             self.failures.record_failure(room, result, self._out.now)
-            self.jobs.warn(
+            self.jobs.queue_warning(
                 f"the states of {room} are combined with the default merge: {result.detail}"
             )
             fallback = replace(job, callback="default-merge")
@@ -92,11 +92,11 @@ class UserRooms:
         event and log a warning.
         """
         self._out.emit(RoomExited(room, record.token, "failed", record.reason))
-        self.jobs.warn(quarantine_message(room, record.reason))
-        self._runner.store_failed(room, record, context)
+        self.jobs.queue_warning(quarantine_message(room, record.reason))
+        self._runner.store_failure_record(room, record, context)
 
-    def _state_limit(self, keep: Keep) -> int:
-        checkpointed = keep == "checkpoint"
+    def _state_limit(self, durability: Keep) -> int:
+        checkpointed = durability == "checkpoint"
         return self._runner.config.state_bytes_max if checkpointed else MEMORY_STATE_BYTES_MAX
 
     # --- running rooms --------------------------------------------------------------------------
@@ -104,7 +104,7 @@ class UserRooms:
     def _is_serving(self, process: RoomProcess) -> bool:
         return process.status == "serving" and self._runner.running.get(process.name) is process
 
-    def _has_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
+    def _has_pending_callback(self, process: RoomProcess, pending: PendingCallbacks) -> bool:
         """Return whether the room has a callback to run. Any requests at the front of the room's
         mailbox that need no callback are handled first.
         """
@@ -113,11 +113,11 @@ class UserRooms:
             self._runner.run(process, queue.popleft())
         return self._is_serving(process) and bool(pending.awake or pending.reminders or queue)
 
-    def _schedule(self, process: RoomProcess, pending: PendingCallbacks) -> None:
+    def _schedule_next_job(self, process: RoomProcess, pending: PendingCallbacks) -> None:
         if pending.scheduled:
             return
         pending.scheduled = True  # Set first, because a failed `close` resumes the room.
-        pending.scheduled = self._has_callback(process, pending)
+        pending.scheduled = self._has_pending_callback(process, pending)
         if pending.scheduled:
             build = partial(self._build_job, process, pending)
             self.jobs.submit(
@@ -131,7 +131,7 @@ class UserRooms:
         there is none. The `awake` callback has priority, followed by the oldest reminder or
         message.
         """
-        if not self._has_callback(process, pending):
+        if not self._has_pending_callback(process, pending):
             pending.scheduled = False
             return None
         reminder = next(iter(pending.reminders.items()), None)
@@ -162,7 +162,7 @@ class UserRooms:
             pending.message = None if message is None or has_expired else process.queue.popleft()
             self._apply_result(process, pending, job, result)
         pending.scheduled = False
-        self._schedule(process, pending)
+        self._schedule_next_job(process, pending)
         self._runner.flush(process)
 
     def _apply_result(
@@ -188,16 +188,16 @@ class UserRooms:
             if message is None:
                 self._runner.apply_result(process, outcome)
             else:
-                self._runner.conclude(process, message, outcome)
+                self._runner.apply_result_and_reply(process, message, outcome)
             return
         if message is not None:
-            self._runner.respond(message.caller, refusal_for(result, "not applied"))
+            self._runner.respond(message.caller, refusal_for_failed_job(result, "not applied"))
         if message is None or result.failure not in ("rejected", "too-large"):
             self.failures.record_failure(process.name, result, self._out.now)
             self._runner.on_crash(process, result.detail)
 
 
-def refusal_for(result: JobResult, outcome: str) -> Refusal:
+def refusal_for_failed_job(result: JobResult, outcome: str) -> Refusal:
     """Return the error response for the caller of a failed job. The error message begins with
     `outcome`.
     """

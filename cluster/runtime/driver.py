@@ -66,8 +66,8 @@ from cluster.messages import (
 from cluster.runtime import clock
 from cluster.runtime.feeds import (
     FactLog,
+    FactLogReader,
     IncidentFacts,
-    Observer,
     StoppedError,
     TopicListener,
     TopicListeners,
@@ -76,7 +76,7 @@ from cluster.runtime.network.clients import AnswerReceiver, ClientConnection
 from cluster.runtime.network.datagrams import Datagrams
 from cluster.runtime.network.faults import Direction, TransportFault, TransportFaults
 from cluster.runtime.network.links import LossReason, PeerLinks
-from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.receivers import CodedDetail
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
@@ -163,7 +163,7 @@ class Driver:
         self._machine: Machine | None = None
         self._links: PeerLinks | None = None
         self._keyring = keyring
-        self._reachability = Reachability()
+        self._reachability = ReachabilityDetector()
         self._datagrams = Datagrams(self, self._faults, keyring, self._reachability, name)
         self._server: asyncio.Server | None = None
         self._timers = Timers(self._on_timer)
@@ -209,22 +209,22 @@ class Driver:
             loop.call_later,
         )
         await loop.create_datagram_endpoint(lambda: self._datagrams, sock=udp)
-        self._server = await loop.create_server(links.accept, sock=tcp)
+        self._server = await loop.create_server(links.new_incoming_stream, sock=tcp)
 
-    def names_changed(self, event: NamesChanged) -> None:
+    def on_dns_changed(self, event: NamesChanged) -> None:
         """Apply changed DNS results, which may include this node's own addresses."""
         if self._links is not None:
-            self._links.readdress(event.gossip)
+            self._links.change_advertised_address(event.gossip)
             self._links.http_address = event.http_address
         self.feed(event)
 
-    async def drain_feeds(self, seconds: float) -> None:
-        """Close all event streams and topic subscriptions, and then wait `seconds` so that
+    async def close_event_streams(self, grace_s: float) -> None:
+        """Close all event streams and topic subscriptions, and then wait `grace_s` so that
         subscribers and peers can read the last messages.
         """
         self.log.close()
         self._listeners.end()
-        await asyncio.sleep(seconds)
+        await asyncio.sleep(grace_s)
 
     async def stop(self) -> None:
         """Commit the queued writes, and close all sockets and the store."""
@@ -257,16 +257,16 @@ class Driver:
             for event in events:
                 if halted():
                     break
-                self._perform(machine.handle(event, now))
+                self._execute_effects(machine.handle(event, now))
                 while inbox and not halted():
                     now = clock.now()
-                    self._perform(machine.handle(inbox.popleft(), now))
+                    self._execute_effects(machine.handle(inbox.popleft(), now))
         except Exception as error:
             self.halt_on_error(error)
         finally:
             self._busy = False
 
-    def _perform(self, effects: list[Effect]) -> None:
+    def _execute_effects(self, effects: list[Effect]) -> None:
         # Test the most frequent types first. A failed `match` case costs as much as three calls.
         for effect in effects:
             if type(effect) is Send:
@@ -285,9 +285,9 @@ class Driver:
             elif type(effect) is SetTimer:
                 self._timers.set(effect.timer, effect.due)
             else:
-                self._perform_rare(effect)
+                self._execute_rare_effect(effect)
 
-    def _perform_rare(self, effect: CancelTimer | DeliverToListeners | Halt) -> None:
+    def _execute_rare_effect(self, effect: CancelTimer | DeliverToListeners | Halt) -> None:
         match effect:
             case CancelTimer(timer):
                 self._timers.cancel(timer)
@@ -308,7 +308,7 @@ class Driver:
             return
         self.halted.set_result(halt)
         if halt.newer_epoch:
-            self._store.raise_epoch(halt.newer_epoch)
+            self._store.record_used_epoch(halt.newer_epoch)
         if halt.older_copy:
             self._store.mark_stale()
         self._timers.clear()
@@ -339,9 +339,9 @@ class Driver:
         if self._keyring is not None:
             self._reload_secrets(self._keyring)
         written, self._store.bytes_written = self._store.bytes_written, 0
-        missed = self._listeners.take_missed()
+        missed = self._listeners.take_missed_count()
         disk_error, memory = self._store.last_error, resident_bytes()
-        commits, paths = self._store.commits, self._reachability.problems(clock.now())
+        commits, paths = self._store.commit_count, self._reachability.path_problems(clock.now())
         self.feed(
             ProcessMeasured(
                 self._lag_us,
@@ -370,7 +370,7 @@ class Driver:
             return
         self._datagrams.refresh(changed=changed)
         if changed and self._links is not None:
-            self._links.close_revoked()
+            self._links.close_revoked_connections()
 
     def _warn_once(self, message: str) -> None:
         """Log a warning about a problem that needs an operator. Each message is logged only once."""
@@ -467,11 +467,11 @@ class Driver:
             raise
         return pending
 
-    def observe(self, since: tuple[int, int] | None, /) -> Observer:
+    def observe(self, since: tuple[int, int] | None, /) -> FactLogReader:
         """Return a reader of the node's events. `since` is the (epoch, seq) of the last event that
         the caller has received. If `since` is None, the reader starts with a snapshot.
         """
-        return Observer(self, since)
+        return FactLogReader(self, since)
 
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
         """Subscribe to a topic. The listener receives every new message until it is closed."""
@@ -506,10 +506,10 @@ class Driver:
         """Inject or heal a network fault, and return descriptions of the active faults."""
         changed = self._faults.apply(TransportFault(kind, peers, direction, fraction, delay_ms))
         if self._links is not None:
-            self._links.faults_changed()
+            self._links.on_faults_changed()
         in_force = self._faults.in_force()
         for changed_kind, affected_peers in changed:
-            detail, amounts = "; ".join(in_force), self._faults.amounts(changed_kind)
+            detail, amounts = "; ".join(in_force), self._faults.fault_amounts_by_peer(changed_kind)
             self.feed(
                 FaultChanged(
                     changed_kind, affected_peers, detail, kind == "heal", in_force, amounts

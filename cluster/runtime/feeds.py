@@ -15,7 +15,7 @@ import msgspec
 
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND, SpreadConfig
-from cluster.facts import Fact, FactsLost, read_fact
+from cluster.facts import Fact, FactsLost, decode_fact
 from cluster.messages import BroadcastItem
 from cluster.values.members import NodeId
 
@@ -53,7 +53,7 @@ class FactLog:
             self._ring[self._end % self._facts_max] = fact
         self._end += 1
         if self._waiters:
-            self._wake()
+            self._wake_readers()
 
     def read(self, position: int, facts_max: int) -> list[Fact]:
         """Return up to `facts_max` facts starting at `position`, which must still be in the log."""
@@ -84,7 +84,7 @@ class FactLog:
         newest = self._ring[(self._end - 1) % self._facts_max].seq
         return low if seq <= newest else None
 
-    async def wait_past(self, position: int) -> None:
+    async def wait_for_fact_at(self, position: int) -> None:
         """Wait until a fact is available at `position` or the log is closed."""
         while self._end <= position and not self.closed:
             waiter = asyncio.get_running_loop().create_future()
@@ -97,9 +97,9 @@ class FactLog:
 
     def close(self) -> None:
         self.closed = True
-        self._wake()
+        self._wake_readers()
 
-    def _wake(self) -> None:
+    def _wake_readers(self) -> None:
         waiters, self._waiters = self._waiters, []
         for waiter in waiters:
             if not waiter.done():
@@ -124,7 +124,7 @@ class StoppedError(Exception):
     """The node has stopped."""
 
 
-class Observer:
+class FactLogReader:
     """A reader of a node's log of events (facts).
 
     The reader starts with a snapshot, or resumes after the last fact that it received. If the next
@@ -150,7 +150,7 @@ class Observer:
         """
         log = self._node.log
         if self._position is not None:
-            await log.wait_past(self._position)
+            await log.wait_for_fact_at(self._position)
         if self._position is None or self._position < log.begin:
             return await self._resync()
         facts = log.read(self._position, facts_max)
@@ -210,7 +210,7 @@ class TopicListener:
             else:
                 drop_count = self._drop(config.kept_max, config.kept_bytes_max)
         self.dropped += drop_count
-        self._wake()
+        self._wake_reader()
         return drop_count
 
     def _exceeds(self, items_max: int, bytes_max: int) -> bool:
@@ -251,9 +251,9 @@ class TopicListener:
         if not self.closed:
             self.closed = True
             self._on_close(self)
-            self._wake()
+            self._wake_reader()
 
-    def _wake(self) -> None:
+    def _wake_reader(self) -> None:
         if self._reader is not None and not self._reader.done():
             self._reader.set_result(None)
 
@@ -293,7 +293,7 @@ class TopicListeners:
         for listener in listeners[number - 1 : number] if number else listeners:
             self._missed += listener.deliver(item)
 
-    def take_missed(self) -> int:
+    def take_missed_count(self) -> int:
         """Return the number of messages that slow listeners have lost since the last call."""
         missed, self._missed = self._missed, 0
         return missed
@@ -335,9 +335,9 @@ class IncidentFacts:
         """Return the retained events, oldest first. If older events were evicted, the list starts
         with a `FactsLost` marker.
         """
-        facts = [read_fact(encoded) for encoded in self._encoded_facts]
+        facts = [decode_fact(encoded) for encoded in self._encoded_facts]
         if self._last_lost is not None:
-            last = read_fact(self._last_lost)
+            last = decode_fact(self._last_lost)
             lost = FactsLost(self._lost)
             facts.insert(0, Fact(last.node, last.epoch, last.seq, last.at, last.hlc, lost))
         return facts

@@ -59,7 +59,7 @@ _ESCAPES: Final = {
 }
 
 
-def escape_entry(text: str) -> str:
+def escape_log_entry(text: str) -> str:
     """Escape control characters, and indent continuation lines so that they can't be mistaken for
     separate log entries.
     """
@@ -68,10 +68,10 @@ def escape_entry(text: str) -> str:
 
 class _EscapingFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
-        return escape_entry(super().format(record))
+        return escape_log_entry(super().format(record))
 
 
-class LineFile:
+class BoundedLogFile:
     """An append-only log file with a size limit. A full file is renamed to FILE.1, replacing any
     older one.
 
@@ -90,7 +90,7 @@ class LineFile:
 
     def write(self, line: str) -> None:
         """Append a line. If the write fails, for example on a full disk, the line is dropped."""
-        data = f"{escape_entry(line)}\n".encode("utf-8", "replace")
+        data = f"{escape_log_entry(line)}\n".encode("utf-8", "replace")
         try:
             while not self._append(data):
                 pass
@@ -119,14 +119,14 @@ class LineFile:
             return True
 
 
-def log_line(at_us: int, name: str, text: str) -> str:
+def log_line(at_us: int, node_name: str, text: str) -> str:
     """Format a log line with the local date and time, the node's name and the message."""
     second, rest = divmod(at_us, 1_000_000)
-    return f"{strftime('%Y-%m-%d %H:%M:%S', localtime(second))}.{rest // 1_000:03d}  {name}  {text}"
+    return f"{strftime('%Y-%m-%d %H:%M:%S', localtime(second))}.{rest // 1_000:03d}  {node_name}  {text}"
 
 
 class _LineHandler(logging.Handler):
-    def __init__(self, name: str, file: LineFile) -> None:
+    def __init__(self, name: str, file: BoundedLogFile) -> None:
         super().__init__()
         self._node = name
         self._file = file
@@ -136,7 +136,7 @@ class _LineHandler(logging.Handler):
 
 
 @contextmanager
-def node_log(name: str, file: LineFile | None) -> Generator[None]:
+def node_log(name: str, file: BoundedLogFile | None) -> Generator[None]:
     """Configure `LOG` to print warnings to standard error, and to write all entries to `file`."""
     stderr_handler = logging.StreamHandler(sys.stderr)
     stderr_handler.setLevel(logging.WARNING)
@@ -155,7 +155,7 @@ def node_log(name: str, file: LineFile | None) -> Generator[None]:
 
 
 @contextmanager
-def _log_to_file(name: str, file: LineFile) -> Generator[None]:
+def _log_to_file(name: str, file: BoundedLogFile) -> Generator[None]:
     """Write log entries to a file from a background thread, because a node that blocks on a write
     could be declared dead.
     """
@@ -178,11 +178,11 @@ def _log_to_file(name: str, file: LineFile) -> Generator[None]:
         writer.stop()
 
 
-async def run_operator_log(driver: Driver, *, facts: bool) -> None:
-    """Log a warning whenever the process runs out of file descriptors, until cancelled. If `facts`
+async def run_operator_log(driver: Driver, *, include_facts: bool) -> None:
+    """Log a warning whenever the process runs out of file descriptors, until cancelled. If `include_facts`
     is true, also log the node's notable events.
     """
-    await asyncio.gather(log_open_files(), *([log_facts(driver)] if facts else []))
+    await asyncio.gather(warn_on_fd_exhaustion(), *([log_facts(driver)] if include_facts else []))
 
 
 async def log_facts(driver: Driver) -> None:
@@ -202,7 +202,7 @@ async def log_facts(driver: Driver) -> None:
             LOG.info(message)
 
 
-async def log_open_files() -> None:
+async def warn_on_fd_exhaustion() -> None:
     """Warn whenever the process runs out of file descriptors, until cancelled.
 
     In that state, the event loop silently stops accepting connections.

@@ -122,7 +122,7 @@ def _check_remote_addresses(options: NodeOptions) -> None:
     """Validate the syntax of the join and advertised addresses. Their host names need not resolve
     yet.
     """
-    from cluster.runtime.network.addresses import is_wildcard, split_name
+    from cluster.runtime.network.addresses import is_wildcard, split_host_port
 
     addresses = [("--join", address) for address in options.join]
     addresses += [
@@ -130,13 +130,13 @@ def _check_remote_addresses(options: NodeOptions) -> None:
         ("--advertise-http", options.advertise_window),
     ]
     for option, address in addresses:
-        endpoint = split_name(address)
+        endpoint = split_host_port(address)
         if address and (endpoint is None or (option == "--join" and not endpoint[1])):
             raise WrongCallError(
                 f"invalid {option} address {address}. Use the form HOST:PORT.", kind="bad-address"
             )
     advertised = options.advertise or options.gossip
-    if is_wildcard((split_name(advertised) or ("", 0))[0]):
+    if is_wildcard((split_host_port(advertised) or ("", 0))[0]):
         advice = "Use --advertise HOST:PORT to specify an address that other nodes can connect to"
         raise WrongCallError(
             f"cannot advertise the wildcard address {advertised}. {advice}.",

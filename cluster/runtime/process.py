@@ -125,7 +125,7 @@ def run(
         signal.pthread_sigmask(signal.SIG_SETMASK, previous_mask)
 
 
-def signals_to_handle(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signals, ...]:
+def without_ignored_sighup(signals: tuple[signal.Signals, ...]) -> tuple[signal.Signals, ...]:
     """Return the signals to handle, omitting SIGHUP if it is ignored, as it is under `nohup`."""
     ignored = signal.getsignal(signal.SIGHUP) is signal.SIG_IGN
     return tuple(number for number in signals if number != signal.SIGHUP or not ignored)
@@ -142,7 +142,7 @@ class ShutdownRequests:
         self._requested = False
         self.reason: asyncio.Future[str] = self._loop.create_future()
         self._loop.set_exception_handler(self._on_uncaught_exception)
-        for number in signals_to_handle((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
+        for number in without_ignored_sighup((signal.SIGTERM, signal.SIGINT, signal.SIGHUP)):
             self._loop.add_signal_handler(number, self._on_signal, number)
 
     def finish_startup(self, *, exit_on_eof: bool) -> None:

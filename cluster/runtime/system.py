@@ -16,7 +16,7 @@ accepts. The default on macOS is 256.
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 
 
-def limit_resource(limit: int, value: int) -> None:
+def lower_soft_limit(limit: int, value: int) -> None:
     """Lower a soft limit to `value` if the system allows it. macOS rejects limits on memory."""
     with suppress(OSError, ValueError):
         soft, hard = resource.getrlimit(limit)

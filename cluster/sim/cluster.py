@@ -194,7 +194,7 @@ class SimulatedCluster:
 
     # --- requests ------------------------------------------------------------------------------
 
-    def ask_all(
+    def send_requests(
         self,
         requests: Iterable[tuple[str, Request]],
         concurrency: int = CONCURRENT_REQUESTS,

@@ -27,7 +27,7 @@ from cluster.effects import (
 from cluster.store.merkle import ROW_BYTES
 from cluster.values import versions
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, leaf_range
+from cluster.values.versions import Record, merkle_leaf_range
 
 SYNC_US: Final = (200, 2_000)
 """Minimum and maximum duration of a commit, typical of a disk with a battery-backed cache."""
@@ -36,7 +36,7 @@ position = lru_cache(maxsize=65_536)(versions.position)
 """Cached version of `versions.position`, because binary searches call it repeatedly."""
 
 
-class Tables:
+class DiskTables:
     """The contents of a disk: its records, hints and metadata."""
 
     def __init__(self) -> None:
@@ -45,9 +45,9 @@ class Tables:
         self.metas: dict[str, bytes] = {}
         self._order: dict[int, list[bytes]] = {}
 
-    def copy(self) -> Tables:
+    def copy(self) -> DiskTables:
         """Return an independent copy of the tables."""
-        copy = Tables()
+        copy = DiskTables()
         copy.records = {p: dict(partition_records) for p, partition_records in self.records.items()}
         copy.hints = dict(self.hints)
         copy.metas = dict(self.metas)
@@ -93,7 +93,7 @@ class Disk:
         """Number of write batches that have become durable."""
         self.full = False
         self.sync_us: tuple[int, int] = SYNC_US
-        self.durable = Tables()
+        self.durable = DiskTables()
         self._visible = self.durable
         """The state that the running node reads, which includes uncommitted writes."""
         self._queued: list[Persist] = []
@@ -126,7 +126,7 @@ class Disk:
         (its epoch).
         """
         self.epoch = self.commits = 0
-        self.durable = self._visible = Tables()
+        self.durable = self._visible = DiskTables()
         self._corrupt.clear()
 
     def backup(self) -> Disk:
@@ -137,7 +137,7 @@ class Disk:
         copy._corrupt = set(self._corrupt)
         return copy
 
-    def rot(self, partition: int, key: bytes) -> bool:
+    def corrupt_record(self, partition: int, key: bytes) -> bool:
         """Corrupt one durable record. Return False if the record doesn't exist."""
         if key not in self.durable.records.get(partition, {}):
             return False
@@ -236,7 +236,7 @@ class Disk:
         page: list[tuple[bytes, Record]] = []
         size = 0
         order = self._visible.ordered(partition)
-        first, end = leaf_range(leaf, leaves)
+        first, end = merkle_leaf_range(leaf, leaves)
         begin = max(first, position(after)) if after else first
         start = bisect_right(order, begin, key=position) if begin else 0
         for index in range(start, len(order)):

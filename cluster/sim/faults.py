@@ -91,7 +91,7 @@ def random_node(options: WorldOptions, rng: Random) -> str:
     return rng.choice(node_names(options.nodes))
 
 
-def _draw_kill(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_kill_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
@@ -99,7 +99,7 @@ def _draw_node(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), 0
 
 
-def _draw_partition(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_partition_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     all_names = node_names(options.nodes)
     side = sorted(rng.sample(all_names, rng.randint(1, options.nodes - 1)))
     return side[0], tuple(side[1:]), 0
@@ -133,11 +133,11 @@ def _draw_slow_disk(options: WorldOptions, rng: Random, _next_node: int) -> Draw
     return random_node(options, rng), (), rng.randint(5, 400) * MS
 
 
-def _draw_skew(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_clock_skew_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(-5_000, 5_000) * MS
 
 
-def _draw_new_node(_options: WorldOptions, _rng: Random, next_node: int) -> Drawn:
+def _new_node_args(_options: WorldOptions, _rng: Random, next_node: int) -> Drawn:
     return f"n{next_node}", (), 0
 
 
@@ -161,7 +161,7 @@ class DiskLoss(Struct, frozen=True):
     """Key of the corrupted record, or empty if the whole disk was lost."""
 
 
-class EpisodeInjector:
+class FaultEpisodeInjector:
     """Injects the scheduled faults into a simulation, and heals them when they end.
 
     Faults can overlap, so the state of processes, links, disks and clocks is always recomputed from
@@ -245,7 +245,7 @@ class EpisodeInjector:
         ]
 
     @property
-    def idle(self) -> bool:
+    def is_idle(self) -> bool:
         """Whether no fault is active and no node is leaving."""
         return not self._active and not self._leaving
 
@@ -292,7 +292,7 @@ class EpisodeInjector:
         """Kill the node that the fault targets. A nonzero `episode.amount` simulates a power
         failure of its machine.
         """
-        self._hold_down(episode)
+        self._keep_node_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
             self._emit_injected("kill", name)
@@ -307,12 +307,12 @@ class EpisodeInjector:
     def _erase_disk(self, name: str, cause: FaultKind) -> None:
         lost_epoch = self._world.host(name).disk.epoch
         self._previous_epochs[name] = max(lost_epoch, self._previous_epochs.get(name, 0))
-        self._world.wipe(name)
+        self._world.wipe_disk(name)
         self._restored.pop(name, None)
         self._update_disk(name)
-        self._record_loss(name, cause)
+        self._record_data_loss(name, cause)
 
-    def back_up(self, episode: Episode) -> None:
+    def back_up_disk(self, episode: Episode) -> None:
         """Take a backup of the node's disk now. After `episode.amount` microseconds, kill the node
         and restore the backup.
         """
@@ -329,7 +329,7 @@ class EpisodeInjector:
         self._previous_epochs[name] = max(host.disk.epoch, self._previous_epochs.get(name, 0))
         host.disk = backup
         self._update_disk(name)
-        self._record_loss(name, episode.kind)
+        self._record_data_loss(name, episode.kind)
         if episode.kind == "restore":
             self._restored[name] = backup.commits
 
@@ -341,7 +341,7 @@ class EpisodeInjector:
         self.kill(episode)
         self.start_member(episode)
 
-    def reconfigure(self, episode: Episode) -> None:
+    def restore_founders(self, episode: Episode) -> None:
         """Restart a misconfigured node with the correct list of founding members."""
         self._world.host(episode.subject).config = None
         self.kill(episode)
@@ -385,16 +385,16 @@ class EpisodeInjector:
         lost.
         """
         if response is None:
-            self._record_loss(name, "forget")
+            self._record_data_loss(name, "forget")
 
     def leave(self, episode: Episode) -> None:
-        self._hold_down(episode)
+        self._keep_node_down(episode)
         name = episode.subject
         if self._world.host(name).node is not None:
             self._emit_injected("leave", name)
             self._world.leave(name)
 
-    def _hold_down(self, episode: Episode) -> None:
+    def _keep_node_down(self, episode: Episode) -> None:
         self._down.setdefault(episode.subject, set()).add(episode.number)
 
     def restart(self, episode: Episode) -> None:
@@ -418,12 +418,12 @@ class EpisodeInjector:
             return
         others = tuple(other for other in self.expected if other != name)
         if host.halted is not None and host.halted.older_copy:
-            self._follow_restore_procedure(name)
+            self._mark_for_restored_start(name)
         self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
         self._emit_process_state(name, "running")
         self._update_pause(name)
 
-    def _follow_restore_procedure(self, name: str) -> None:
+    def _mark_for_restored_start(self, name: str) -> None:
         """Arrange for a node to start with `--restored` next time. This imitates what an operator
         does after a node rejects its data directory as out of date.
         """
@@ -511,8 +511,8 @@ class EpisodeInjector:
         disk = self._world.host(episode.subject).disk
         record_keys = disk.record_keys()
         for partition, key in self._rng.sample(record_keys, min(episode.amount, len(record_keys))):
-            if disk.rot(partition, key):
-                self._record_loss(episode.subject, "rot", key)
+            if disk.corrupt_record(partition, key):
+                self._record_data_loss(episode.subject, "rot", key)
         self._emit_injected("rot", episode.subject)
 
     def _update_links(self) -> None:
@@ -521,7 +521,7 @@ class EpisodeInjector:
         network.heal()
         all_names = list(self._world.hosts)
         for episode in self._active.values():
-            if not FAULTS[episode.kind].on_links:
+            if not FAULTS[episode.kind].affects_network:
                 continue
             subject, peers = NodeId(episode.subject), tuple(NodeId(p) for p in episode.peers)
             others = [name for name in all_names if name != subject]
@@ -535,8 +535,8 @@ class EpisodeInjector:
                     network.cut(subject, peers[0], both=bool(episode.amount))
                 case "loss":
                     for other in others:
-                        network.lossy(subject, other, episode.amount / 1_000)
-                        network.lossy(other, subject, episode.amount / 1_000)
+                        network.set_link_loss(subject, other, episode.amount / 1_000)
+                        network.set_link_loss(other, subject, episode.amount / 1_000)
                 case "delay":
                     for other in others:
                         network.slow(subject, other, episode.amount)
@@ -556,11 +556,11 @@ class EpisodeInjector:
         episodes = [e for e in self._active.values() if e.subject == name and e.kind == "skew"]
         offset = episodes[-1].amount if episodes else 0
         drift = max(-5 * SECOND, min(offset, 5 * SECOND)) * DRIFT_PPM_MAX // (5 * SECOND)
-        self._world.skew(name, offset, drift)
+        self._world.skew_clock(name, offset, drift)
 
     # --- reporting -----------------------------------------------------------------------------
 
-    def _record_loss(self, name: str, cause: FaultKind, key: bytes = b"") -> None:
+    def _record_data_loss(self, name: str, cause: FaultKind, key: bytes = b"") -> None:
         self.losses.append(DiskLoss(NodeId(name), self._world.now, cause, key))
 
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:
@@ -581,42 +581,42 @@ class EpisodeInjector:
         self._world.emit(ProcessObserved(host.name, state, host.boots, host.http_address))
 
 
-class SimulatedFault(Struct, frozen=True):
+class FaultHandlers(Struct, frozen=True):
     """The functions that generate, inject and heal one kind of fault."""
 
     draw: Callable[[WorldOptions, Random, int], Drawn]
     """Chooses the target and parameter. The third argument is the number for a new node's name."""
-    begin: Callable[[EpisodeInjector, Episode], None]
-    end: Callable[[EpisodeInjector, Episode], None]
+    begin: Callable[[FaultEpisodeInjector, Episode], None]
+    end: Callable[[FaultEpisodeInjector, Episode], None]
 
 
-def _no_heal(_injector: EpisodeInjector, _episode: Episode) -> None:
+def _no_heal(_injector: FaultEpisodeInjector, _episode: Episode) -> None:
     """Do nothing. This is the end action of a fault that cannot be healed."""
 
 
-_Injector = EpisodeInjector
-SIMULATED_FAULTS: Final[dict[LastingFault, SimulatedFault]] = {
-    "kill": SimulatedFault(_draw_kill, _Injector.kill, _Injector.restart),
-    "pause": SimulatedFault(_draw_node, _Injector.pause, _Injector.resume),
-    "partition": SimulatedFault(
-        _draw_partition, _Injector.inject_link_fault, _Injector.heal_link_fault
+_Injector = FaultEpisodeInjector
+SIMULATED_FAULTS: Final[dict[LastingFault, FaultHandlers]] = {
+    "kill": FaultHandlers(_random_kill_args, _Injector.kill, _Injector.restart),
+    "pause": FaultHandlers(_draw_node, _Injector.pause, _Injector.resume),
+    "partition": FaultHandlers(
+        _random_partition_args, _Injector.inject_link_fault, _Injector.heal_link_fault
     ),
-    "cut": SimulatedFault(_draw_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "isolate": SimulatedFault(_draw_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "loss": SimulatedFault(_draw_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "delay": SimulatedFault(_draw_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "wipe": SimulatedFault(_draw_victim, _Injector.wipe, _Injector.restart),
-    "rot": SimulatedFault(_draw_corruption, _Injector.rot, _no_heal),
-    "slow disk": SimulatedFault(
+    "cut": FaultHandlers(_draw_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "isolate": FaultHandlers(_draw_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "loss": FaultHandlers(_draw_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "delay": FaultHandlers(_draw_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "wipe": FaultHandlers(_draw_victim, _Injector.wipe, _Injector.restart),
+    "rot": FaultHandlers(_draw_corruption, _Injector.rot, _no_heal),
+    "slow disk": FaultHandlers(
         _draw_slow_disk, _Injector.inject_disk_fault, _Injector.heal_disk_fault
     ),
-    "full disk": SimulatedFault(_draw_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
-    "skew": SimulatedFault(_draw_skew, _Injector.skew_clock, _Injector.heal_clock),
-    "join": SimulatedFault(_draw_new_node, _Injector.join, _Injector.remove_joined_node),
-    "leave": SimulatedFault(_draw_node, _Injector.leave, _Injector.restart),
-    "forget": SimulatedFault(_draw_victim, _Injector.forget, _Injector.restart),
-    "late start": SimulatedFault(_draw_node, _Injector.kill, _Injector.start_member),
-    "restore": SimulatedFault(_draw_victim, _Injector.back_up, _Injector.restart),
-    "rollback": SimulatedFault(_draw_victim, _Injector.back_up, _Injector.restart),
-    "misconfigure": SimulatedFault(_draw_node, _Injector.misconfigure, _Injector.reconfigure),
+    "full disk": FaultHandlers(_draw_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
+    "skew": FaultHandlers(_random_clock_skew_args, _Injector.skew_clock, _Injector.heal_clock),
+    "join": FaultHandlers(_new_node_args, _Injector.join, _Injector.remove_joined_node),
+    "leave": FaultHandlers(_draw_node, _Injector.leave, _Injector.restart),
+    "forget": FaultHandlers(_draw_victim, _Injector.forget, _Injector.restart),
+    "late start": FaultHandlers(_draw_node, _Injector.kill, _Injector.start_member),
+    "restore": FaultHandlers(_draw_victim, _Injector.back_up_disk, _Injector.restart),
+    "rollback": FaultHandlers(_draw_victim, _Injector.back_up_disk, _Injector.restart),
+    "misconfigure": FaultHandlers(_draw_node, _Injector.misconfigure, _Injector.restore_founders),
 }

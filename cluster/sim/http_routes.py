@@ -23,7 +23,7 @@ async def serve(node: ServedNode, request: Request) -> HttpReply:
     path, _, query = request.path.partition("?")
     headers = {key.lower(): value for key, value in (request.headers or {}).items()}
     try:
-        response = await _route(
+        response = await _dispatch_to_handler(
             node, HttpRequest(request.method, path, query, headers, request.body)
         )
     except HttpError as error:
@@ -36,7 +36,7 @@ async def serve(node: ServedNode, request: Request) -> HttpReply:
     return HttpReply(response.status, headers, response.body)
 
 
-async def _route(node: ServedNode, request: HttpRequest) -> HttpResponse:
+async def _dispatch_to_handler(node: ServedNode, request: HttpRequest) -> HttpResponse:
     if len(request.body) > node.config.data.value_bytes_max:
         limit = f"a body has at most {node.config.data.value_bytes_max} bytes"
         raise HttpError(413, "body too long", limit)

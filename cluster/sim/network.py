@@ -106,7 +106,7 @@ class Network:
         """Delay all traffic from `a` to `b` by `late_us` microseconds."""
         self._slow[a, b] = late_us
 
-    def lossy(self, a: NodeId, b: NodeId, fraction: float) -> None:
+    def set_link_loss(self, a: NodeId, b: NodeId, fraction: float) -> None:
         """Make the link from `a` to `b` drop this fraction of its packets. If the network's normal
         loss rate is higher, that rate applies instead.
         """
@@ -123,7 +123,7 @@ class Network:
 
     # --- deliveries ----------------------------------------------------------------------------
 
-    def datagram(self, a: NodeId, b: NodeId, now: int) -> tuple[int, ...]:
+    def datagram_arrival_times(self, a: NodeId, b: NodeId, now: int) -> tuple[int, ...]:
         """Return the arrival times of a datagram: usually one, none if it is lost, or two if
         duplicated.
         """
@@ -136,21 +136,21 @@ class Network:
             loss = max(loss, self._lossy.get(link, 0.0))
         if loss and rng.random() < loss:
             return ()
-        due = now + self._latency(link)
+        due = now + self._sample_latency_us(link)
         if conditions.reorder and rng.random() < conditions.reorder:
             due += below(rng, conditions.reorder_us)
         if conditions.duplicate and rng.random() < conditions.duplicate:
-            return (due, now + self._latency(link))
+            return (due, now + self._sample_latency_us(link))
         return (due,)
 
-    def stream(self, a: NodeId, b: NodeId, now: int) -> int:
+    def tcp_arrival_time(self, a: NodeId, b: NodeId, now: int) -> int:
         """Return the time at which a TCP packet from `a` arrives at `b`. Return 0 if the link is
         cut.
         """
         link = (a, b)
         if self._cuts and link in self._cuts:
             return 0
-        due = now + self._latency(link)
+        due = now + self._sample_latency_us(link)
         loss = self.conditions.loss
         if self._lossy:
             loss = max(loss, self._lossy.get(link, 0.0))
@@ -167,7 +167,7 @@ class Network:
         self._last[link] = due
         return due
 
-    def _latency(self, link: Link) -> int:
+    def _sample_latency_us(self, link: Link) -> int:
         conditions, rng = self.conditions, self._rng
         fastest, slowest = conditions.latency_us
         roll = rng.random()
@@ -206,7 +206,7 @@ class HungStreams:
         link = host.name, target.name
         waiting = self._waiting.get(link)
         if waiting is None:
-            if self._world.reachable(host, target):
+            if self._world.can_communicate(host, target):
                 self._closed.discard(link)
                 return False
             waiting = self._waiting[link] = []
@@ -230,7 +230,7 @@ class HungStreams:
         def retransmit() -> None:
             if (host.boots, target.boots) != boots or host.node is None or target.node is None:
                 del self._waiting[link]
-            elif link not in self._closed and world.reachable(host, target):
+            elif link not in self._closed and world.can_communicate(host, target):
                 for packet in self._waiting.pop(link):
                     world.deliver(host, target, packet)
             elif world.now < deadline:

@@ -50,7 +50,7 @@ class SimulatedRoom(Struct, frozen=True):
     closes: bool
 
     @property
-    def durable(self) -> bool:
+    def must_keep_updates(self) -> bool:
         """Whether the room must retain every acknowledged update until the end of the run."""
         return self.keep == "checkpoint" and not self.closes
 
@@ -295,7 +295,7 @@ def draw_options(
         keys=rng.randint(6, 24),
         think_us=rng.choice((100, 200, 400)) * MS,
         conditions=replace(
-            _conditions(rng, lossy=faults in LOSSY_SCHEDULES), hangs=faults == "hangs"
+            _random_link_conditions(rng, lossy=faults in LOSSY_SCHEDULES), hangs=faults == "hangs"
         ),
         counters=rng.randint(1, 3),
         sets=rng.randint(1, 3),
@@ -319,7 +319,7 @@ def draw_options(
     )
 
 
-def _conditions(rng: Random, *, lossy: bool) -> LinkConditions:
+def _random_link_conditions(rng: Random, *, lossy: bool) -> LinkConditions:
     slowest = rng.choice((1_500, 1_500, 5_000, 20_000))
     loss, duplicate, reorder = rng.random() * 0.08, rng.random() * 0.05, rng.random() * 0.1
     if not lossy:

@@ -18,11 +18,11 @@ from cluster.config import MS, SECOND
 from cluster.sim.faults import SIMULATED_FAULTS, Episode, node_names, random_node
 from cluster.sim.options import FaultsName, WorldOptions
 from cluster.sim.simulator import RandomStreams
-from cluster.sim.voter_schedule import draw_voter_episodes
+from cluster.sim.voter_schedule import generate_election_faults
 from cluster.values.faults import LastingFault
 
 
-def _outages(options: WorldOptions, rng: Random) -> list[Episode]:
+def _full_outage_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate outages that kill all nodes at once. Some nodes restart quickly, and the rest much
     later.
     """
@@ -46,7 +46,7 @@ be negative.
 """
 
 
-def _steps(options: WorldOptions, rng: Random) -> list[Episode]:
+def _clock_jump_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate faults that move a clock forward or backward by minutes to weeks, and pauses that
     simulate a suspended machine.
 
@@ -110,11 +110,11 @@ def _episode(kind: LastingFault, at: int, duration_us: int, subject: str, *peers
     return Episode(0, kind, at, duration_us, subject, tuple(peers))
 
 
-def _halves(options: WorldOptions, rng: Random) -> tuple[str, ...]:
+def _random_half_of_nodes(options: WorldOptions, rng: Random) -> tuple[str, ...]:
     return tuple(sorted(rng.sample(node_names(options.nodes), options.nodes // 2)))
 
 
-def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
+def _partition_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate network partitions that split the cluster in half. A partition often starts before
     the cluster has fully recovered from the previous one.
     """
@@ -122,12 +122,12 @@ def _splits(options: WorldOptions, rng: Random) -> list[Episode]:
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
-        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.choice((rng.randint(10 * MS, SECOND), rng.randint(*BETWEEN_US)))
     return episodes
 
 
-def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
+def _long_partition_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate long network partitions, so that each half of the cluster has time to stabilize.
     Long fault-free periods separate the partitions.
     """
@@ -135,12 +135,12 @@ def _long_splits(options: WorldOptions, rng: Random) -> list[Episode]:
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(10 * SECOND, 16 * SECOND)
-        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.randint(8 * SECOND, 12 * SECOND)
     return episodes
 
 
-def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
+def _leave_and_rejoin_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate membership changes in which two nodes leave the cluster one after the other, and
     later rejoin.
     """
@@ -156,7 +156,7 @@ def _removals(options: WorldOptions, rng: Random) -> list[Episode]:
     return episodes
 
 
-def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
+def _partition_and_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate network partitions, and crash a random node just after each partition heals.
 
     The node may host the surviving room process, and it restarts with stale data on its disk.
@@ -165,7 +165,7 @@ def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
     at = rng.randint(*BETWEEN_US)
     while at < options.duration_us:
         lasts = rng.randint(*SPLIT_US)
-        episodes.append(_episode("partition", at, lasts, *_halves(options, rng)))
+        episodes.append(_episode("partition", at, lasts, *_random_half_of_nodes(options, rng)))
         at += lasts + rng.randint(0, SECOND)
         downtime = rng.randint(SECOND, 6 * SECOND)
         episodes.append(_episode("kill", at, downtime, rng.choice(node_names(options.nodes))))
@@ -173,7 +173,7 @@ def _splits_with_crashes(options: WorldOptions, rng: Random) -> list[Episode]:
     return episodes
 
 
-def _crashes(options: WorldOptions, rng: Random) -> list[Episode]:
+def _mass_crash_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate short periods during which most nodes crash and restart. Some nodes crash while they
     are still joining the cluster.
     """
@@ -198,32 +198,32 @@ REPORTED_FAILURES: Final[dict[FaultsName, ReportedFailure]] = {
         (f"{_HORDE}186",),
         "with four nodes and one name, the process was sometimes missing from every "
         "registry and supervisor after a partition healed",
-        _splits,
+        _partition_faults,
     ),
     "multiply": ReportedFailure(
         (f"{_HORDE}207",),
         "one process became up to eight when two of three nodes were removed, because each "
         "survivor restarted it under a new identity",
-        _removals,
+        _leave_and_rejoin_faults,
     ),
     "forget": ReportedFailure(
         (f"{_HORDE}161", f"{_SWARM}47"),
         "counters kept running on both sides of a partition, and the one that lost its "
         "name was killed along with its count; a process whose node died restarted "
         "elsewhere without its state, and stale state returned with the old node",
-        _splits_with_crashes,
+        _partition_and_crash_faults,
     ),
     "stuck": ReportedFailure(
         (f"{_SWARM}130",),
         "when many nodes crashed and restarted, trackers stayed in `syncing` forever, "
         "waiting for processes on nodes that no longer existed",
-        _crashes,
+        _mass_crash_faults,
     ),
     "twins": ReportedFailure(
         (f"{_SWARM}86",),
         "two disconnected nodes each ran the process, and both copies kept running after "
         "the nodes reconnected",
-        _long_splits,
+        _long_partition_faults,
     ),
 }
 # --- schedules ---------------------------------------------------------------------------------------
@@ -306,23 +306,23 @@ def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
     )
 
 
-def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
+def generate_faults(options: WorldOptions) -> tuple[Episode, ...]:
     """Generate a simulation's faults in time order. If `options.only` is set, return only the
     faults that it lists.
     """
     streams = RandomStreams(options.seed)
     episodes: list[Episode] = []
     for rate in fault_rates(options.faults):
-        episodes += _episodes(options, rate, streams.stream(f"faults/{rate.kind}"))
+        episodes += _faults_at_rate(options, rate, streams.stream(f"faults/{rate.kind}"))
     every = _SWIZZLES.get(options.faults)
     if every is not None:
-        episodes += _swizzles(options, every, streams.stream("faults/swizzle"))
+        episodes += _rolling_disconnect_faults(options, every, streams.stream("faults/swizzle"))
     if options.faults == "outage":
-        episodes += _outages(options, streams.stream("faults/outage"))
+        episodes += _full_outage_faults(options, streams.stream("faults/outage"))
     if options.faults == "steps":
-        episodes += _steps(options, streams.stream("faults/steps"))
+        episodes += _clock_jump_faults(options, streams.stream("faults/steps"))
     if options.faults == "voters":
-        episodes += draw_voter_episodes(options, streams.stream("faults/voters"))
+        episodes += generate_election_faults(options, streams.stream("faults/voters"))
     if options.faults in REPORTED_FAILURES:
         episodes += REPORTED_FAILURES[options.faults].draw(options, streams.stream("faults/story"))
     if options.majority:
@@ -334,7 +334,7 @@ def draw_episodes(options: WorldOptions) -> tuple[Episode, ...]:
     return tuple(e for e in numbered if selected is None or e.number in selected)
 
 
-def _episodes(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episode]:
+def _faults_at_rate(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episode]:
     episodes: list[Episode] = []
     at = int(rng.expovariate(1) * rate.every_us)
     next_node_number = options.nodes
@@ -351,7 +351,7 @@ def _episodes(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episo
     return episodes
 
 
-def _swizzles(options: WorldOptions, every_us: int, rng: Random) -> list[Episode]:
+def _rolling_disconnect_faults(options: WorldOptions, every_us: int, rng: Random) -> list[Episode]:
     """Generate faults that disconnect nodes one by one, and then reconnect them in random order.
     FoundationDB calls this pattern "swizzle-clogging".
     """

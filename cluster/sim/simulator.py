@@ -3,7 +3,7 @@
 A single heap, ordered by time in microseconds, determines the order of events. `network` models
 packet delivery, and `disk` models what survives a crash. The nodes are the same objects that run on
 real sockets. Packets are passed as immutable values without encoding, which the tests of
-`cluster.wire` cover. The same seed always produces the same run, and `digest` verifies that.
+`cluster.wire` cover. The same seed always produces the same run, and `state_checksum` verifies that.
 
 When a process dies, its kernel closes its connections and refuses new ones. When a machine fails
 (`silent`), its peers get no response at all.
@@ -169,7 +169,7 @@ class Host:
         return self.node is not None and not self.paused
 
 
-def digest(input_hash: int, hosts: Iterable[Host]) -> str:
+def state_checksum(input_hash: int, hosts: Iterable[Host]) -> str:
     """Return a checksum of the simulation's inputs, membership views and stored records, as eight
     hex digits.
 
@@ -296,7 +296,7 @@ class World:
         booted = Booted(
             contacts, host.boots, boot_token, last_epoch, commits=disk.commits, restored=restored
         )
-        self._feed(host, booted)
+        self._deliver_input(host, booted)
 
     def kill(self, name: str, *, silent: bool = False) -> None:
         """Kill a node's process. If `silent` is true, the whole machine fails. Peers then see
@@ -326,21 +326,21 @@ class World:
         """Notify a peer that its connection to a dead process has closed, and simulate the peer's
         attempt to reconnect.
         """
-        if self.reachable(peer, dead_host):
-            self._feed(peer, LinkClosed(dead_host.address, "closed"))
+        if self.can_communicate(peer, dead_host):
+            self._deliver_input(peer, LinkClosed(dead_host.address, "closed"))
             if dead_host.node is None:
                 self.after(RESET_US, lambda: self._notify_refused(peer, dead_host, peer.boots))
 
     def _notify_refused(self, peer: Host, dead_host: Host, boot: int) -> None:
-        if peer.boots == boot and dead_host.node is None and self.reachable(peer, dead_host):
-            self._feed(peer, LinkClosed(dead_host.address, "refused"))
+        if peer.boots == boot and dead_host.node is None and self.can_communicate(peer, dead_host):
+            self._deliver_input(peer, LinkClosed(dead_host.address, "refused"))
 
-    def reachable(self, a: Host, b: Host) -> bool:
+    def can_communicate(self, a: Host, b: Host) -> bool:
         """Return whether packets can pass between two hosts in both directions."""
         cut = self.network.is_cut
         return not cut(a.name, b.name) and not cut(b.name, a.name)
 
-    def wipe(self, name: str) -> None:
+    def wipe_disk(self, name: str) -> None:
         """Replace the disk of a stopped node with an empty one."""
         host = self.host(name)
         assert host.node is None, f"{name} is still running on that disk"
@@ -365,14 +365,14 @@ class World:
         if not timers_first:
             self._fire_overdue_timers(host)
 
-    def clog(self, name: str) -> None:
-        """Block a node's incoming and outgoing messages until `unclog` is called. The node's timers
+    def block_messages(self, name: str) -> None:
+        """Block a node's incoming and outgoing messages until `unblock_messages` is called. The node's timers
         keep running, so it starts to suspect its peers.
         """
         self.host(name).clogged = True
 
-    def unclog(self, name: str) -> None:
-        """Release all messages that `clog` held back."""
+    def unblock_messages(self, name: str) -> None:
+        """Release all messages that `block_messages` held back."""
         host = self.host(name)
         host.clogged = False
         unsent, host.unsent = host.unsent, []
@@ -387,16 +387,16 @@ class World:
         buffered, host.held, host.held_datagrams = host.held, [], 0
         for boot, event in buffered:
             if host.boots == boot:
-                self._feed(host, event)
+                self._deliver_input(host, event)
 
     def _fire_overdue_timers(self, host: Host) -> None:
         local = host.clock.local(self.now)
         late = sorted((due, timer) for timer, due in host.timers.items() if due <= local)
         for due, timer in late:
             if host.timers.get(timer) == due and host.running:
-                self._fire(host, timer, due, local - due)
+                self._fire_timer(host, timer, due, local - due)
 
-    def skew(self, name: str, offset_us: int, drift_ppm: int) -> None:
+    def skew_clock(self, name: str, offset_us: int, drift_ppm: int) -> None:
         """Make a host's clock inaccurate. The drift applies immediately, and the offset applies
         when the node next starts.
         """
@@ -459,25 +459,25 @@ class World:
             elif packet is not None:
                 self.delivered += 1
                 if host.clogged or host.paused:
-                    self._hold(host, packet, datagram=due == DATAGRAM)
+                    self._buffer_input(host, packet, datagram=due == DATAGRAM)
                 else:
-                    self._feed(host, packet)
+                    self._deliver_input(host, packet)
             elif timer is not None:
-                self._timer_due(host, timer, due)
+                self._on_timer_due(host, timer, due)
             else:
-                self._committed(host)
+                self._finish_disk_commit(host)
         return True
 
-    def _timer_due(self, host: Host, timer: TimerKey, due: int) -> None:
+    def _on_timer_due(self, host: Host, timer: TimerKey, due: int) -> None:
         if host.timers.get(timer) != due or host.paused:
             return  # The timer is stale, or `resume` will fire it.
         late = host.clock.local(self.now) - due
         if late < 0:
             self._set_timer(host, timer, due)  # The clock was slowed down after the timer was set.
             return
-        self._fire(host, timer, due, late)
+        self._fire_timer(host, timer, due, late)
 
-    def _fire(self, host: Host, timer: TimerKey, due: int, late_us: int) -> None:
+    def _fire_timer(self, host: Host, timer: TimerKey, due: int, late_us: int) -> None:
         del host.timers[timer]
         if late_us > host.lag_us:
             host.lag_us = late_us
@@ -492,9 +492,9 @@ class World:
                 disk_cause=disk_error,
                 commits=commits,
             )
-            self._feed(host, measurement)
+            self._deliver_input(host, measurement)
             host.lag_us = host.bytes_out = 0
-        self._feed(host, TimerFired(timer, due))
+        self._deliver_input(host, TimerFired(timer, due))
 
     def _set_timer(self, host: Host, timer: TimerKey, due: int) -> None:
         host.timers[timer] = due
@@ -504,12 +504,12 @@ class World:
 
     # --- input handling ------------------------------------------------------------------------
 
-    def _feed(self, host: Host, event: Input) -> None:
+    def _deliver_input(self, host: Host, event: Input) -> None:
         node = host.node
         if node is None:
             return
         if host.paused:
-            self._hold(host, event, datagram=False)
+            self._buffer_input(host, event, datagram=False)
             return
         if self.packet_watchers:
             self._notify_packet_watchers(host, event)
@@ -530,24 +530,24 @@ class World:
             elif type(effect) is SetTimer:
                 self._set_timer(host, effect.timer, effect.due)
             else:
-                self._perform(host, effect)
+                self._apply_effect(host, effect)
         corrupt_partitions = host.disk.found
         while corrupt_partitions:
-            self._feed(host, CorruptionFound("record", corrupt_partitions.pop(), 1))
+            self._deliver_input(host, CorruptionFound("record", corrupt_partitions.pop(), 1))
 
     def _notify_packet_watchers(self, host: Host, event: Input) -> None:
         if isinstance(event, Received):
             for watcher in self.packet_watchers:
                 watcher(host, event.packet)
 
-    def _hold(self, host: Host, event: Input, *, datagram: bool) -> None:
+    def _buffer_input(self, host: Host, event: Input, *, datagram: bool) -> None:
         if datagram:
             if host.held_datagrams >= SOCKET_PACKETS:
                 return
             host.held_datagrams += 1
         host.held.append((host.boots, event))
 
-    def _perform(
+    def _apply_effect(
         self, host: Host, effect: Persist | Reply | CancelTimer | DeliverToListeners | Halt
     ) -> None:
         match effect:
@@ -559,7 +559,7 @@ class World:
                 if host.disk.persist(effect):
                     # Defer the commit, so that other writes at the same instant share it.
                     boot = host.boots
-                    self.at(self.now, lambda: self._commit(host, boot))
+                    self.at(self.now, lambda: self._begin_disk_commit(host, boot))
             case Reply(request, response):
                 self._reply(host, request, response)
             case DeliverToListeners():
@@ -581,22 +581,22 @@ class World:
 
     # --- disks ---------------------------------------------------------------------------------
 
-    def _commit(self, host: Host, boot: int) -> None:
+    def _begin_disk_commit(self, host: Host, boot: int) -> None:
         if host.boots == boot and host.node is not None and host.disk.begin():
             fastest, slowest = host.disk.sync_us
             due = self.now + fastest + below(self._disk_random, slowest - fastest + 1)
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot, None, None, 0))
 
-    def _committed(self, host: Host) -> None:
+    def _finish_disk_commit(self, host: Host) -> None:
         token, refused = host.disk.end()
         if host.disk.waiting:
-            self._commit(host, host.boots)
+            self._begin_disk_commit(host, host.boots)
         if refused:
             for lost in refused:
-                self._feed(host, PersistRefused(lost, NO_SPACE, disk_cause=NO_SPACE))
+                self._deliver_input(host, PersistRefused(lost, NO_SPACE, disk_cause=NO_SPACE))
         else:
-            self._feed(host, Persisted(token, "", host.disk.commits))
+            self._deliver_input(host, Persisted(token, "", host.disk.commits))
 
     # --- packets -------------------------------------------------------------------------------
 
@@ -610,7 +610,7 @@ class World:
         if target is None:
             return
         if send.channel == "datagram":
-            dues = self.network.datagram(host.name, target.name, self.now)
+            dues = self.network.datagram_arrival_times(host.name, target.name, self.now)
             for due in dues:
                 event = Received(send.packet, host.address, PACKET_BYTES)
                 self._arrive(target, event, due, DATAGRAM)
@@ -618,23 +618,23 @@ class World:
             event = Received(send.packet, host.address, PACKET_BYTES)
             if self._hung is not None and self._hung.keep(host, target, event):
                 return
-            due = self.network.stream(host.name, target.name, self.now)
+            due = self.network.tcp_arrival_time(host.name, target.name, self.now)
             if due:
                 self._order += 1
                 heappush(self._heap, (due, self._order, None, target, target.boots, event, None, 0))
-        elif not target.silent and self.reachable(host, target):
+        elif not target.silent and self.can_communicate(host, target):
             boot = host.boots
             self.after(RESET_US, lambda: self._notify_refused(host, target, boot))
 
     def deliver(self, host: Host, target: Host, packet: Received) -> None:
         """Send a packet from one running node to another over their simulated TCP connection."""
-        due = self.network.stream(host.name, target.name, self.now)
+        due = self.network.tcp_arrival_time(host.name, target.name, self.now)
         if due:
             self._arrive(target, packet, due)
 
     def notify_link_closed(self, host: Host, event: LinkClosed) -> None:
         """Notify a node that its transport has closed a connection."""
-        self._feed(host, event)
+        self._deliver_input(host, event)
 
     def _arrive(self, target: Host, packet: Received, due: int, packet_flag: int = 0) -> None:
         self._order += 1
@@ -668,7 +668,7 @@ class World:
         number = RequestId(self._requests)
         self._pending_requests[number] = (host, then)
         host.open_requests.add(number)
-        self._feed(host, Requested(number, request))
+        self._deliver_input(host, Requested(number, request))
 
     # --- determinism ---------------------------------------------------------------------------
 
@@ -676,4 +676,4 @@ class World:
         """Return a checksum of all events so far and of the contents of all disks, as eight hex
         digits.
         """
-        return digest(self._hash, self.hosts.values())
+        return state_checksum(self._hash, self.hosts.values())

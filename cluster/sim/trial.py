@@ -29,7 +29,7 @@ from cluster.messages import GetRequest, ReadResponse
 from cluster.sim.clients.keys import KeyClients, KeyLog, MixedClients
 from cluster.sim.clients.public import PublicClient
 from cluster.sim.cluster import SimulatedCluster
-from cluster.sim.faults import Episode, EpisodeInjector, node_names
+from cluster.sim.faults import Episode, FaultEpisodeInjector, node_names
 from cluster.sim.invariants.base import (
     SIM,
     Invariant,
@@ -43,7 +43,7 @@ from cluster.sim.invariants.nodes import IncidentInvariant
 from cluster.sim.invariants.registry import INVARIANTS
 from cluster.sim.invariants.rooms import RoomsUnderTest
 from cluster.sim.options import PUBLIC_CLIENT_SCHEDULES, FaultsName, WorldOptions, draw_options
-from cluster.sim.schedules import draw_episodes
+from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import World
 from cluster.sim.workers import WorkerPool, WorkerProcess
 from cluster.values.members import NodeId
@@ -104,7 +104,7 @@ class LivenessPhase:
     def __init__(
         self,
         cluster: SimulatedCluster,
-        faults: EpisodeInjector,
+        faults: FaultEpisodeInjector,
         clients: KeyClients,
         rooms: RoomsUnderTest,
         invariants: list[Invariant],
@@ -126,7 +126,7 @@ class LivenessPhase:
         self._rooms.clients.stop()
         self._faults.heal()
         self._await_step("answered", self._pending_requests, bounds.answered_within_us)
-        self._await_step("one view", self._disagreement, bounds.agreed_within_us)
+        self._await_step("one view", self._describe_disagreement, bounds.agreed_within_us)
         if cluster.world.config.architecture.kind == "majority":
             self._await_step("one master", self._missing_master, bounds.agreed_within_us)
         self._await_step("readable", self._pending_transfers, bounds.transferred_within_us)
@@ -175,7 +175,7 @@ class LivenessPhase:
             else ""
         )
 
-    def _disagreement(self) -> str:
+    def _describe_disagreement(self) -> str:
         if self._cluster.agreed():
             return ""
         nodes = self._cluster.running()
@@ -197,7 +197,7 @@ class LivenessPhase:
             for node in self._cluster.running()
             if node.transfers.receiving
         ]
-        return self._disagreement() or "; ".join(filling)
+        return self._describe_disagreement() or "; ".join(filling)
 
     def _pending_hints(self) -> str:
         rows: list[str] = []
@@ -276,7 +276,7 @@ class Trial:
         self.options = options
         self._bounds = bounds
         self.world = World(options.seed, options.config(), options.conditions)
-        self.faults = EpisodeInjector(self.world, draw_episodes(options))
+        self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
         self.recent: deque[Fact] = deque(maxlen=bounds.facts_shown)
         self.world.watchers.append(self.recent.append)
@@ -321,7 +321,7 @@ class Trial:
         except InvariantBrokenError as error:
             at = self.world.now - self._start
             broken = Broken(error.check, error.message, at, tuple(self.recent), error.code)
-        return self._result(broken)
+        return self._build_result(broken)
 
     def _run_safety_phase(self, progress: Progress | None) -> None:
         world, options, agreed = self.world, self.options, self.cluster.agreed
@@ -338,13 +338,13 @@ class Trial:
             world.run(min(end, world.now + self._bounds.check_interval_us))
             for invariant in self.invariants:
                 invariant.check_periodically()
-            self.rooms.check_periodically(stable=self.faults.idle and agreed())
+            self.rooms.check_periodically(stable=self.faults.is_idle and agreed())
             if progress is not None:
                 progress(world.now - self._start, options.duration_us, world.delivered)
         for invariant in self.invariants:
             invariant.before_heal()
 
-    def _result(self, violation: Broken | None) -> Result:
+    def _build_result(self, violation: Broken | None) -> Result:
         checked: dict[str, int] = {}
         for invariant in self.invariants:
             checked |= invariant.counts()
@@ -450,14 +450,14 @@ class Shrink:
         """Run the search, and return the parameters and the result of the smallest simulation that
         still fails.
         """
-        self._fewer_nodes()
-        self._fewer_rooms()
-        self._less_time()
-        self._fewer_episodes()
-        self._less_time()
+        self._try_fewer_nodes()
+        self._try_fewer_rooms()
+        self._try_shorter_duration()
+        self._try_fewer_faults()
+        self._try_shorter_duration()
         return self.order, self.best
 
-    def _fails(self, spec: TrialOrder) -> bool:
+    def _reproduces_failure(self, spec: TrialOrder) -> bool:
         """Run a smaller simulation, and return whether it violates the same invariant as the
         original. If it does, it is saved as the smallest failing case so far.
         """
@@ -472,38 +472,38 @@ class Shrink:
         self._on_progress(self.tries, self.best)
         return same
 
-    def _fewer_nodes(self) -> None:
+    def _try_fewer_nodes(self) -> None:
         for nodes in range(NODES_MIN, self.best.options.nodes):
-            if self._fails(replace(self.order, nodes=nodes)):
+            if self._reproduces_failure(replace(self.order, nodes=nodes)):
                 return
 
-    def _fewer_rooms(self) -> None:
+    def _try_fewer_rooms(self) -> None:
         rooms = self.best.options.rooms.count
         while rooms:
             rooms //= 2
-            if not self._fails(replace(self.order, rooms=rooms)):
+            if not self._reproduces_failure(replace(self.order, rooms=rooms)):
                 return
 
-    def _less_time(self) -> None:
+    def _try_shorter_duration(self) -> None:
         broken = self.best.broken
         if broken is not None and broken.at_us < self.order.duration_us:
             seconds = -(-broken.at_us // SECOND)
-            self._fails(replace(self.order, duration_us=seconds * SECOND))
+            self._reproduces_failure(replace(self.order, duration_us=seconds * SECOND))
         while self.order.duration_us >= 2 * SECOND:
             shorter = self.order.duration_us // 2 // SECOND * SECOND
-            if not self._fails(replace(self.order, duration_us=max(SECOND, shorter))):
+            if not self._reproduces_failure(replace(self.order, duration_us=max(SECOND, shorter))):
                 return
 
-    def _fewer_episodes(self) -> None:
+    def _try_fewer_faults(self) -> None:
         kept = [episode.number for episode in self.best.episodes]
-        if kept and self._fails(replace(self.order, only=())):
+        if kept and self._reproduces_failure(replace(self.order, only=())):
             return
         size = len(kept) // 2
         while size and self._tries_left > 0:
             start = 0
             while start < len(kept):
                 fewer = kept[:start] + kept[start + size :]
-                if fewer and self._fails(replace(self.order, only=tuple(fewer))):
+                if fewer and self._reproduces_failure(replace(self.order, only=tuple(fewer))):
                     kept = fewer
                 else:
                     start += size
@@ -515,7 +515,7 @@ HASH_SEEDS: Final = ("1", "20231")
 TrialWorker = WorkerProcess[TrialOrder, TrialAnswer]
 
 
-def trial_worker(hash_seed: str) -> TrialWorker:
+def start_trial_worker(hash_seed: str) -> TrialWorker:
     """Start a worker process that runs trials with the given `PYTHONHASHSEED`."""
     return WorkerProcess(FUNCTION, TrialAnswer, env={"PYTHONHASHSEED": hash_seed})
 
@@ -593,7 +593,7 @@ class Sweep:
     def _compare(self, spec: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
         if a.result.digest == b.result.digest and a.hashes == b.hashes:
             return None
-        workers = [trial_worker(seed) for seed in HASH_SEEDS]
+        workers = [start_trial_worker(seed) for seed in HASH_SEEDS]
         try:
             return first_difference(spec, a, b, (workers[0].request, workers[1].request))
         finally:

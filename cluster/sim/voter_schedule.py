@@ -28,7 +28,7 @@ CATCH_UP_US: Final = 3 * SECOND
 RANDOM_KINDS: Final[tuple[LastingFault, ...]] = ("kill", "pause", "isolate", "restore", "wipe")
 
 
-class _Roles(NamedTuple):
+class _NodeRoles(NamedTuple):
     """The assignment of nodes to groups for a fault scenario. The smallest possible majority of the
     founding nodes receives the writes. The remaining minority misses them.
     """
@@ -39,7 +39,7 @@ class _Roles(NamedTuple):
     minority: list[str]
 
 
-def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+def _late_start_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
     """Generate faults that test a cluster whose minority nodes start late. When those nodes first
     start, one node of the majority has lost its disk, and the rest of the majority is down.
     """
@@ -52,7 +52,7 @@ def _start_late(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     ]
 
 
-def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+def _backup_restore_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
     """Generate faults that restore a node from an old backup and start it with `--restored`. At
     that time, every node that knows about its latest writes is down.
     """
@@ -64,7 +64,7 @@ def _restore(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     ]
 
 
-def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+def _rollback_with_replicas_up(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
     """Generate faults that restore a node from an old backup and start it without `--restored`. The
     other nodes that store its latest writes have restarted, but are reachable.
     """
@@ -76,7 +76,7 @@ def _roll_back_beside_holders(roles: _Roles, at: int, rng: Random) -> list[Episo
     ]
 
 
-def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+def _rollback_with_replicas_down(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
     """Generate faults that restore a node from an old backup and start it without `--restored`. The
     other nodes that store its latest writes are down. The remaining nodes missed those writes, but
     they probed the node before the restore.
@@ -89,7 +89,7 @@ def _roll_back_beside_witnesses(roles: _Roles, at: int, rng: Random) -> list[Epi
     ]
 
 
-def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
+def _wrong_founders_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]:
     """Generate faults that test conflicting configurations. The minority nodes get a different list
     of founding members, and any additional nodes on that list are started. The network is also
     partitioned.
@@ -106,38 +106,38 @@ def _change_founders(roles: _Roles, at: int, rng: Random) -> list[Episode]:
     ]
 
 
-SCENARIOS: Final[tuple[Callable[[_Roles, int, Random], list[Episode]], ...]] = (
-    _start_late,
-    _restore,
-    _roll_back_beside_holders,
-    _roll_back_beside_witnesses,
-    _change_founders,
+SCENARIOS: Final[tuple[Callable[[_NodeRoles, int, Random], list[Episode]], ...]] = (
+    _late_start_faults,
+    _backup_restore_faults,
+    _rollback_with_replicas_up,
+    _rollback_with_replicas_down,
+    _wrong_founders_faults,
 )
 """The scenarios, which consecutive seeds use in rotation."""
 
 
-def draw_voter_episodes(options: WorldOptions, rng: Random) -> list[Episode]:
+def generate_election_faults(options: WorldOptions, rng: Random) -> list[Episode]:
     """Generate the faults that test majority elections (the `voters` schedule). The seed selects
     the scenario. The returned faults are not yet numbered or sorted.
     """
     scenario = SCENARIOS[options.seed % len(SCENARIOS)]
     names, needed = node_names(options.nodes), options.nodes // 2 + 1
-    if scenario is _start_late:
+    if scenario is _late_start_faults:
         names[:needed] = rng.sample(names[:needed], needed)
     else:
         names[1:] = rng.sample(names[1:], len(names) - 1)
-    roles = _Roles(names[needed - 1], names[: needed - 1], names[needed:])
+    roles = _NodeRoles(names[needed - 1], names[: needed - 1], names[needed:])
     episodes = scenario(roles, rng.randint(*BEGINS_US), rng)
     # An undeclared restore is only safe while a node that can detect it is reachable.
     quiet_until = max((e.ends + CATCH_UP_US for e in episodes if e.kind == "rollback"), default=0)
     at = quiet_until + rng.randrange(6 * SECOND)
     while at < options.duration_us:
-        episodes.append(_draw_random_fault(names, roles.victim, at, rng))
+        episodes.append(_random_fault(names, roles.victim, at, rng))
         at += rng.randrange(3 * SECOND)
     return [episode for episode in episodes if episode.at < options.duration_us]
 
 
-def _draw_random_fault(names: list[str], victim: str, at: int, rng: Random) -> Episode:
+def _random_fault(names: list[str], victim: str, at: int, rng: Random) -> Episode:
     kind, lasts = rng.choice(RANDOM_KINDS), rng.randint(100 * MS, 2 * SECOND)
     subject = victim if kind in ("restore", "wipe") else rng.choice(names)
     return Episode(0, kind, at, lasts, subject, amount=rng.randrange(lasts) * (kind == "restore"))

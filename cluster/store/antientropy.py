@@ -34,9 +34,9 @@ from cluster.messages import (
     TreeRoots,
 )
 from cluster.outbox import Outbox
-from cluster.store.merkle import Leaves, Trees
+from cluster.store.merkle import MerkleLeaves, MerkleTrees
 from cluster.store.misplaced import MisplacedCopies
-from cluster.store.operations import Operations
+from cluster.store.operations import OpenOperations
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
 from cluster.values.members import NodeId
@@ -84,10 +84,10 @@ class AntiEntropy:
         config: RepairConfig,
         members: Membership,
         placement: Placement,
-        trees: Trees,
-        leaves: Leaves,
+        trees: MerkleTrees,
+        leaves: MerkleLeaves,
         replica: Replica,
-        operations: Operations,
+        operations: OpenOperations,
         misplaced: MisplacedCopies,
     ) -> None:
         self._out = out
@@ -152,8 +152,8 @@ class AntiEntropy:
         ring = self._placement.ring
         return partition < ring.partitions and self._out.name in ring.owners[partition]
 
-    def _is_ready(self, partition: int) -> bool:
-        return partition not in self.receiving and self._trees.ready(partition)
+    def _is_comparable(self, partition: int) -> bool:
+        return partition not in self.receiving and self._trees.is_built(partition)
 
     def _record_comparison(
         self, comparison: TreeComparison, compared: int, round_: ComparisonRound | None
@@ -234,14 +234,14 @@ class AntiEntropy:
         self._postponed_rounds = 0
         peer = min(due, key=lambda p: (self._due[p], p))
         shared = partners[peer]
-        roots = [(p, self._trees.root(p)) for p in shared if self._is_ready(p)]
+        roots = [(p, self._trees.root(p)) for p in shared if self._is_comparable(p)]
         comparison = TreeComparison(peer, now, len(shared), unready=len(shared) - len(roots))
         self._number += 1
         digest = self._placement.ring.digest
         round_ = ComparisonRound(peer, digest, now, now, self._number, comparison, len(roots))
         self._round = round_
         unconfirmed = [
-            p for p in self._misplaced.unconfirmed_partitions(peer) if self._trees.ready(p)
+            p for p in self._misplaced.unconfirmed_partitions(peer) if self._trees.is_built(p)
         ]
         round_.misplaced = {p: self._trees.root(p) for p in unconfirmed[: config.strays_per_round]}
         if round_.misplaced:
@@ -256,7 +256,7 @@ class AntiEntropy:
         if self._round is not None and self._round.peer == name:
             self._abort_round(self._round)
 
-    def peer_alive(self, name: NodeId) -> None:
+    def schedule_early_round(self, name: NodeId) -> None:
         """Schedule an early round with a member that has joined or returned.
 
         The previous result is discarded, because the member might have restarted since then.
@@ -357,7 +357,7 @@ class AntiEntropy:
             if not remote_leaves:
                 differing += 1  # The leaves of this partition didn't fit in the response.
                 continue
-            local_leaves = self._trees.leaves(partition)
+            local_leaves = self._trees.leaf_hashes(partition)
             if len(local_leaves) != len(remote_leaves):
                 self._abort_round(round_)
                 return
@@ -382,7 +382,7 @@ class AntiEntropy:
             moving=moving,
             unready=round_.comparison.unready + response.unready,
         )
-        self._send_next_keys()
+        self._send_next_key_page()
 
     def _queue_misplaced_leaves(
         self, round_: ComparisonRound, partition: int, remote_leaves: tuple[int, ...]
@@ -393,7 +393,7 @@ class AntiEntropy:
         If any of these leaves can't be compared now, this round can't confirm that the owner has
         all of the data.
         """
-        local_leaves = self._trees.leaves(partition)
+        local_leaves = self._trees.leaf_hashes(partition)
         differing_leaves = [
             i for i, leaf in enumerate(local_leaves) if leaf and remote_leaves[i : i + 1] != (leaf,)
         ]
@@ -404,7 +404,7 @@ class AntiEntropy:
         else:
             round_.leaves.extend((partition, leaf) for leaf in differing_leaves)
 
-    def _send_next_keys(self) -> None:
+    def _send_next_key_page(self) -> None:
         """Continue the repair round by sending the peer the next page of keys to compare. The keys
         come from the first Merkle tree leaf that still differs. If no such leaf remains, end the
         round.
@@ -417,14 +417,14 @@ class AntiEntropy:
             self._schedule_tick()
             return
         partition, leaf = round_.leaves[0]
-        rows, upto = self._leaves.page(partition, leaf, round_.after)
+        rows, upto = self._leaves.read_page(partition, leaf, round_.after)
         round_.rows = dict(rows)
         keys = tuple((key, fingerprint(key, versions)) for key, versions in rows)
-        number = self._start_step(round_)
+        number = self._next_request_number(round_)
         body = LeafKeys(number, round_.digest, partition, leaf, round_.after, upto, keys)
         self._out.send(round_.peer, self._members.address(round_.peer), "stream", body)
 
-    def _start_step(self, round_: ComparisonRound) -> int:
+    def _next_request_number(self, round_: ComparisonRound) -> int:
         self._number += 1
         round_.number = self._number
         round_.requested_at = self._out.now
@@ -452,10 +452,10 @@ class AntiEntropy:
                 push[key] = local_versions
         round_.next = response.upto
         if not push:
-            self._advance(round_)
+            self._advance_to_next_page(round_)
             return
         round_.pushing = len(push)
-        number = REPAIR_NUMBERS - self._start_step(round_)
+        number = REPAIR_NUMBERS - self._next_request_number(round_)
         body = LeafPush(number, round_.digest, partition, tuple(push.items()))
         self._out.send(sender, self._members.address(sender), "stream", body)
 
@@ -471,20 +471,20 @@ class AntiEntropy:
             return
         round_.repaired += round_.pushing
         round_.pushing = 0
-        self._advance(round_)
+        self._advance_to_next_page(round_)
 
-    def _advance(self, round_: ComparisonRound) -> None:
+    def _advance_to_next_page(self, round_: ComparisonRound) -> None:
         round_.after = round_.next
         if not round_.after:
             round_.leaves.popleft()
-        self._send_next_keys()
+        self._send_next_key_page()
 
     # --- responder ----------------------------------------------------------------------------
 
-    def _rejection_reason(self, digest: str, sender: NodeId) -> str:
+    def _rejection_reason(self, ring_digest: str, sender: NodeId) -> str:
         if sender not in self._members.claims:
             return "a stranger"
-        if digest != self._placement.ring.digest:
+        if ring_digest != self._placement.ring.digest:
             return f"{self._out.name} follows another ring"
         return ""
 
@@ -502,11 +502,11 @@ class AntiEntropy:
         for partition, root in roots.roots:
             if not self._owns(partition):
                 continue
-            if not self._is_ready(partition):
+            if not self._is_comparable(partition):
                 unready += 1
             elif self._trees.root(partition) != root:
                 fits = len(differing) < self._config.partitions_per_round
-                differing.append((partition, self._trees.leaves(partition) if fits else ()))
+                differing.append((partition, self._trees.leaf_hashes(partition) if fits else ()))
         shared = len(self._shared_partitions().get(sender, ()))
         if shared and not differing and not unready and len(roots.roots) == shared:
             self._due[sender] = self._out.now + self._round_interval(sender)

@@ -23,8 +23,8 @@ from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_conditiona
 from cluster.store.operations import (
     ClientResponse,
     DataRequest,
+    OpenOperations,
     Operation,
-    Operations,
     ReplyTo,
     WriteRequest,
 )
@@ -34,7 +34,7 @@ from cluster.store.reads import Reads
 from cluster.store.replica import Replica
 from cluster.store.ring import partition_of
 from cluster.store.writes import Writes
-from cluster.values.crdt import is_removal, needs_read
+from cluster.values.crdt import is_removal, needs_read_first
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_of
 from cluster.values.typed_records import is_reserved_type
@@ -58,7 +58,7 @@ class Coordinator:
         self._members = members
         self._placement = placement
         self._replica = replica
-        self.operations = Operations(out, members)
+        self.operations = OpenOperations(out, members)
         self.writes = Writes(out, config, members, placement, replica, self.operations)
         self.reads = Reads(out, config, members, placement, replica, self.operations)
         self.policy: Policy = Masterless()
@@ -94,14 +94,14 @@ class Coordinator:
         if previous_causes is not None:
             self._out.set_causes(previous_causes)
         if not self._timer_due:
-            self._schedule_sweep()
+            self._schedule_timeout_check()
 
     def execute(self, op: Operation) -> None:
         """Execute an operation on the replicas of its key."""
         request = op.request
         if (
             isinstance(request, UpdateRequest)
-            and needs_read(request.update)
+            and needs_read_first(request.update)
             # The other architectures apply updates to their only replica.
             and self._placement.uses_fallbacks
             and self.writes.applies_locally(op)
@@ -120,16 +120,16 @@ class Coordinator:
             return
         op.awaited_read = 0
         if isinstance(result, Refusal) and is_removal(request.update):
-            self._reject_unread(op, result.detail)
+            self._fail_after_failed_read(op, result.detail)
             return
         if isinstance(result, ReadResponse):
             op.versions = result.versions
         previous_causes = self._out.set_causes(op.causes)
         self._contact_replicas(op)
         self._out.set_causes(previous_causes)
-        self._wake_by(op.executing_since + self._config.replica_timeout_us)
+        self._ensure_timer_by(op.executing_since + self._config.replica_timeout_us)
 
-    def _reject_unread(self, op: Operation, reason: str) -> None:
+    def _fail_after_failed_read(self, op: Operation, reason: str) -> None:
         detail = f"not written: this update must read the key from a quorum first ({reason})"
         self.operations.finish(op, Refusal(503, "no quorum", detail), "not written")
 
@@ -141,11 +141,11 @@ class Coordinator:
         if isinstance(request, GetRequest):
             self.reads.begin(op, request)
             self._awaiting_speculation.append(op.number)
-            self._wake_by(op.started + self.reads.speculation_delay())
+            self._ensure_timer_by(op.started + self.reads.speculation_delay())
         else:
             self.writes.begin(op, request)
         if not self._timer_due:
-            self._schedule_sweep()
+            self._schedule_timeout_check()
 
     def _read_local(self, key: bytes) -> ReadResponse:
         """Return this node's own record of a key, without contacting other replicas."""
@@ -170,7 +170,7 @@ class Coordinator:
                 return UNSUPPORTED
             guarded = request.condition is not None and request.pw == CONDITION_GUARD
             quorum = request.w if guarded else max(request.w, request.pw)
-            if isinstance(request, PutRequest) and (refusal := _check_value(request, config)):
+            if isinstance(request, PutRequest) and (refusal := _check_put_value(request, config)):
                 return refusal
         if quorum and self._out.config.architecture.kind != "masterless":
             reason = (
@@ -199,7 +199,7 @@ class Coordinator:
 
     # --- timeouts -----------------------------------------------------------------------------
 
-    def _schedule_sweep(self) -> None:
+    def _schedule_timeout_check(self) -> None:
         if self._timer_due or not self.operations.open:
             return
         oldest = next(iter(self.operations.open.values()))
@@ -219,17 +219,17 @@ class Coordinator:
         self._timer_due = due
         self._out.set_timer(("ops",), due)
 
-    def _wake_by(self, due: int) -> None:
+    def _ensure_timer_by(self, due: int) -> None:
         """Make sure that the timer for pending operations fires no later than the time `due`."""
         if self._timer_due > due:
             self._timer_due = due
             self._out.set_timer(("ops",), due)
 
-    def sweep(self) -> None:
+    def check_timeouts(self) -> None:
         """Replace slow replicas with fallback nodes, and fail the operations that have timed out."""
         self._timer_due = 0
         now = self._out.now
-        self._speculate()
+        self._send_speculative_reads()
         while self._awaiting_replicas:
             op = self.operations.open.get(self._awaiting_replicas[0])
             if op is not None and now - op.executing_since < self._config.replica_timeout_us:
@@ -239,22 +239,24 @@ class Coordinator:
                 for node in list(op.pending):
                     self._replace_replica(op, node)
                 if op.on_result is not None and not op.all_owners and not op.answered:
-                    self.reads.expire(op)  # A register update doesn't wait for slow replicas.
+                    self.reads.handle_timeout(
+                        op
+                    )  # A register update doesn't wait for slow replicas.
         while self.operations.open:
             op = next(iter(self.operations.open.values()))
             if now - op.started < self._config.operation_timeout_us:
                 break
             if op.awaited_read:
-                self._reject_unread(op, "the read timed out")
+                self._fail_after_failed_read(op, "the read timed out")
             elif not op.executing:
                 self.policy.expired(op)
             elif isinstance(op.request, GetRequest):
-                self.reads.expire(op)
+                self.reads.handle_timeout(op)
             else:
-                self.writes.expire(op)
-        self._schedule_sweep()
+                self.writes.handle_timeout(op)
+        self._schedule_timeout_check()
 
-    def _speculate(self) -> None:
+    def _send_speculative_reads(self) -> None:
         speculation_delay = self.reads.speculation_delay()
         while self._awaiting_speculation:
             op = self.operations.open.get(self._awaiting_speculation[0])
@@ -262,7 +264,7 @@ class Coordinator:
                 return
             self._awaiting_speculation.popleft()
             if op is not None:
-                self.reads.speculate(op)
+                self.reads.send_speculative_read(op)
 
     def _replace_replica(self, op: Operation, unresponsive_node: NodeId) -> None:
         self._out.set_causes(op.causes)
@@ -281,7 +283,7 @@ class Coordinator:
                 self._replace_replica(op, name)
 
 
-def _check_value(request: PutRequest, config: DataConfig) -> Refusal | None:
+def _check_put_value(request: PutRequest, config: DataConfig) -> Refusal | None:
     if len(request.value) > config.value_bytes_max:
         return Refusal(
             413, "value too long", f"the value exceeds the limit of {config.value_bytes_max} bytes"

@@ -123,7 +123,7 @@ class Drain:
             self.is_active = True
             self._started_at = self._out.now
             self._initial_ring = self._placement.ring
-            self._initial_partitions = set(self._placement.owned())
+            self._initial_partitions = set(self._placement.owned_partitions())
             self._members.drain(on=True)
             self._hints.is_draining = True
         self._done = False
@@ -133,7 +133,7 @@ class Drain:
         self._report_progress()
         self._schedule_tick()
 
-    def undo(self) -> None:
+    def cancel_drain(self) -> None:
         if self.is_active and not self._leaving:
             self.is_active = False
             self._hints.is_draining = False
@@ -261,7 +261,7 @@ class Drain:
             blockers = dict.fromkeys(partitions, blocker)
         else:
             for partition in partitions:
-                if blocker := self._blocking_condition(partition):
+                if blocker := self._handoff_wait_reason(partition):
                     blockers[partition] = blocker
         waiting_on = next(iter(blockers.values()), "")
         if not waiting_on and hints:
@@ -271,7 +271,7 @@ class Drain:
         done = self._done and not waiting_on
         self._progress = DrainRow(self._leaving, done, len(blockers), hints, waiting_on)
 
-    def _blocking_condition(self, partition: int) -> str:
+    def _handoff_wait_reason(self, partition: int) -> str:
         """Return the reason that a partition can't be handed over yet. Return an empty string if
         the partition is safely replicated on other nodes.
         """
@@ -317,7 +317,7 @@ class Drain:
         self._out.send(sender, self._members.address(sender), "stream", answer)
 
 
-class Departure:
+class GracefulLeave:
     """The graceful leave sequence: drain, mark the disk, notify the other members and halt."""
 
     def __init__(
@@ -342,7 +342,7 @@ class Departure:
         """
         self._waiting.append(request)
         if not drain:
-            self._depart(drained=False)
+            self._announce_leave(drained=False)
         elif not self._members.leaving:
             self._drain.begin(leaving=True)
             self.notify_members()
@@ -360,11 +360,11 @@ class Departure:
             # The mark must be durable before the announcement, because peers then expect this node
             # to return without data.
             mark = PutMeta("left", outcome.encode())
-            self._out.persist((mark,), lambda refused: self._depart(drained=not refused))
+            self._out.persist((mark,), lambda refused: self._announce_leave(drained=not refused))
         else:
-            self._depart(drained=False)
+            self._announce_leave(drained=False)
 
-    def _depart(self, *, drained: bool) -> None:
+    def _announce_leave(self, *, drained: bool) -> None:
         self._members.leave(drained=drained)
         self.notify_members()
         self._out.set_timer(("left",), self._out.now + self._out.config.membership.leave_linger_us)

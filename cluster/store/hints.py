@@ -51,7 +51,7 @@ class _Hint(Struct, frozen=True):
     """Sequence number that changes on every write to the key, to detect writes during delivery."""
 
 
-class _Batch(Struct):
+class _HintBatch(Struct):
     """A batch of hints (missed writes) that was sent to one node and is awaiting acknowledgement."""
 
     started: int
@@ -84,7 +84,7 @@ class Hints:
         self._hints_by_target: dict[NodeId, dict[HintKey, _Hint]] = {}
         """The hints for each target, oldest first."""
         self._target_counts: dict[HintKey, int] = {}
-        self._batches: dict[NodeId, _Batch] = {}
+        self._batches: dict[NodeId, _HintBatch] = {}
         self._target_by_request: dict[int, NodeId] = {}
         self._request_counter = out.numbers
         self._last_stamp = 0
@@ -148,7 +148,7 @@ class Hints:
         """Return whether this node has a pending hint for the key, for any target."""
         return (partition, key) in self._target_counts
 
-    def depth(self, target: NodeId) -> int:
+    def count_for_target(self, target: NodeId) -> int:
         return len(self._hints_by_target.get(target, ()))
 
     def depths(self) -> tuple[HintCount, ...]:
@@ -164,22 +164,22 @@ class Hints:
     def _schedule_retry(self, target: NodeId) -> None:
         self._out.set_timer(("hints", target), self._out.now + self._config.hint_retry_us)
 
-    def retry(self, target: NodeId) -> None:
+    def retry_delivery(self, target: NodeId) -> None:
         """Retry the delivery of missed writes (hints) to the node `target`. First abandon any batch
         that has timed out, and drop the hints that have expired.
         """
         batch = self._batches.get(target)
         if batch is not None and self._out.now - batch.started >= self._config.hint_retry_us:
             self._finish_batch(target)
-        self._expire(target)
+        self._drop_expired(target)
         if self._members.state(target) in (MemberState.REMOVED, MemberState.LEFT):
             # A write that used an older ring can create a hint after its target has left.
             self._reassign_hints(target, self._placement.ring)
         self.deliver(target)
-        if self.depth(target):
+        if self.count_for_target(target):
             self._schedule_retry(target)
 
-    def _expire(self, target: NodeId) -> None:
+    def _drop_expired(self, target: NodeId) -> None:
         """Drop hints that are older than `hint_window_us`, and emit `HintsExpired`.
 
         The records stay on disk, and anti-entropy delivers them later.
@@ -209,7 +209,7 @@ class Hints:
         is_down = not self._members.alive(target)
         if not hints or target in self._batches or (is_down and not self.is_draining):
             return
-        batch = _Batch(self._out.now, {}, [], is_down)
+        batch = _HintBatch(self._out.now, {}, [], is_down)
         locations = list(hints)[: self._config.hint_batch]
         drops: list[DiskWrite] = []
         traced = self._out.may_trace(4)
@@ -219,7 +219,7 @@ class Hints:
             if record is None:
                 drops += self._remove_hint(target, location)
                 continue
-            recipient = self._find_other_holder(partition, target) if is_down else target
+            recipient = self._find_other_hint_node(partition, target) if is_down else target
             if recipient is None:
                 continue
             self._request_counter += 1
@@ -237,11 +237,11 @@ class Hints:
         if batch.waiting:
             self._batches[target] = batch
 
-    def _find_other_holder(self, partition: int, target: NodeId) -> NodeId | None:
+    def _find_other_hint_node(self, partition: int, target: NodeId) -> NodeId | None:
         """Return another live node that can store a hint for `target`, preferring owners to
         fallback nodes.
         """
-        for name in self._placement.ring.ranking(partition):
+        for name in self._placement.ring.preference_list(partition):
             if name not in (target, self._out.name) and self._members.alive(name):
                 return name
         return None
@@ -280,7 +280,7 @@ class Hints:
         if writes:
             self._persist(writes)
             fact_type = HintsHandedOver if batch.handed_over else HintsDelivered
-            self._out.emit(fact_type(target, len(writes), self.depth(target)))
+            self._out.emit(fact_type(target, len(writes), self.count_for_target(target)))
 
     def _persist(self, writes: list[DiskWrite]) -> None:
         submitted = tuple(writes)

@@ -23,10 +23,10 @@ from cluster.effects import Records
 from cluster.facts import TreeRebuilt
 from cluster.messages import LeafKeys, LeafRecords
 from cluster.outbox import Outbox
-from cluster.values.versions import Record, Versions, fingerprint, leaf_of, position
+from cluster.values.versions import Record, Versions, fingerprint, merkle_leaf_index, position
 
 
-class Leaves:
+class MerkleLeaves:
     """Reads and compares the records in the leaves of a node's Merkle trees.
 
     A page has at most `keys_per_message` keys and about `page_bytes` of records, so each step of a
@@ -37,7 +37,7 @@ class Leaves:
         self._config = config
         self._records = records
 
-    def page(
+    def read_page(
         self, partition: int, leaf: int, after: bytes
     ) -> tuple[list[tuple[bytes, Versions]], bytes]:
         """Return a page of a leaf's records after the key `after`, and the last key of that page.
@@ -56,7 +56,7 @@ class Leaves:
         """Compare a peer's page of keys with local data. Return the records that differ and the
         keys that this node lacks.
         """
-        rows, end = self.page(keys.partition, keys.leaf, keys.after)
+        rows, end = self.read_page(keys.partition, keys.leaf, keys.after)
         # The two pages can end at different keys, so the response covers only their overlap.
         ends = [position(e) for e in (end, keys.upto) if e]
         upto = min((e for e in (end, keys.upto) if e), key=position, default=b"")
@@ -88,7 +88,7 @@ FINGERPRINTS_MAX: Final = 16_384
 """Maximum number of cached fingerprints. The cache is cleared when it is full."""
 
 
-class _Build(Struct):
+class _TreeBuild(Struct):
     """A Merkle tree that is still being built from the records on disk. `leaves` covers the keys up
     to the scan position `at`.
     """
@@ -100,7 +100,7 @@ class _Build(Struct):
     """Position of the key `after` in scan order. It is empty before the first page."""
 
 
-class _BuildTotals(Struct):
+class _RebuildTotals(Struct):
     """Running totals for the current series of Merkle tree rebuilds. They start from zero whenever
     the build queue becomes empty.
     """
@@ -111,7 +111,7 @@ class _BuildTotals(Struct):
     """Number of leaves whose rebuilt hash differed from the hash in memory."""
 
 
-class Trees:
+class MerkleTrees:
     """A node's Merkle trees. A partition without data has no stored tree, and its root hash is 0."""
 
     def __init__(
@@ -127,8 +127,8 @@ class Trees:
         self._invalid: set[int] = set()
         """Partitions whose tree is invalid until it has been rebuilt."""
         self._queue: deque[int] = deque()
-        self._build: _Build | None = None
-        self._totals = _BuildTotals()
+        self._build: _TreeBuild | None = None
+        self._totals = _RebuildTotals()
         self._rebuild_at = 0
         self._changed_at: dict[tuple[int, int], int] = {}
         """Time of the latest change to each (partition, leaf), in microseconds."""
@@ -140,7 +140,7 @@ class Trees:
 
     # --- queries ------------------------------------------------------------------------------
 
-    def ready(self, partition: int) -> bool:
+    def is_built(self, partition: int) -> bool:
         """Return whether the tree of a partition covers all of its data on disk."""
         return partition not in self._invalid
 
@@ -148,7 +148,7 @@ class Trees:
         """Return the 64-bit root hash of a partition, which is 0 if the partition is empty."""
         return self._roots.get(partition, 0)
 
-    def leaves(self, partition: int) -> tuple[int, ...]:
+    def leaf_hashes(self, partition: int) -> tuple[int, ...]:
         return tuple(self._leaves.get(partition, self._empty))
 
     def recently_changed(self, partition: int, leaf: int) -> bool:
@@ -174,7 +174,7 @@ class Trees:
         if not xor_delta:
             return
         key_position = position(key)
-        leaf = leaf_of(key_position, self._config.tree_leaves)
+        leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
         self._changed_at[partition, leaf] = self._out.now
         if len(self._changed_at) > self._prune_threshold:
             self._prune_change_times()
@@ -243,24 +243,24 @@ class Trees:
             self._queue.extend(p for p in nonempty_partitions if p not in queued)
         byte_budget = self._config.page_bytes
         while byte_budget > 0 and (self._queue or self._build is not None):
-            byte_budget -= self._build_page(byte_budget)
+            byte_budget -= self._hash_next_page(byte_budget)
         if self._totals.partitions and not self._queue and self._build is None:
-            totals, self._totals = self._totals, _BuildTotals()
+            totals, self._totals = self._totals, _RebuildTotals()
             self._out.emit(TreeRebuilt(totals.partitions, totals.keys, totals.corrected_leaves))
         self._schedule_tick()
 
-    def _build_page(self, byte_budget: int) -> int:
+    def _hash_next_page(self, byte_budget: int) -> int:
         """Add the next page of records to the current build, and return the approximate number of
         bytes read.
         """
         build = self._build
         if build is None:
-            build = self._build = _Build(self._queue.popleft(), self._empty[:])
+            build = self._build = _TreeBuild(self._queue.popleft(), self._empty[:])
         rows = self._records.scan(build.partition, build.after, byte_budget)
         cost = ROW_BYTES
         for key, record in rows:
             key_position = position(key)
-            leaf = leaf_of(key_position, self._config.tree_leaves)
+            leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
             build.leaves[leaf] ^= fingerprint(key, record.versions)
             build.after, build.at = key, key_position
             cost += ROW_BYTES + sum(len(s.value or b"") for s in record.versions.siblings)
@@ -269,7 +269,7 @@ class Trees:
             self._finish(build)
         return cost
 
-    def _finish(self, build: _Build) -> None:
+    def _finish(self, build: _TreeBuild) -> None:
         partition = build.partition
         self._build = None
         self._totals.partitions += 1

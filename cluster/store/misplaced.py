@@ -9,7 +9,7 @@ from cluster.effects import DiskWrite, DropRecord, Records
 from cluster.facts import CopiesDropped
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
-from cluster.store.merkle import Trees
+from cluster.store.merkle import MerkleTrees
 from cluster.store.placement import Placement
 from cluster.values.members import NodeId
 
@@ -37,7 +37,7 @@ class MisplacedCopies:
         placement: Placement,
         records: Records,
         hints: Hints,
-        trees: Trees,
+        trees: MerkleTrees,
     ) -> None:
         self._out = out
         self._config = config
@@ -64,7 +64,7 @@ class MisplacedCopies:
         change.
         """
         placement, keys = self._placement, self._records.keys
-        owned = set(placement.owned())
+        owned = set(placement.owned_partitions())
         partitions = range(placement.ring.partitions)
         self.partitions = tuple(p for p in partitions if p not in owned and keys(p))
         self._dropping = {p: at for p, at in self._dropping.items() if p in self.partitions}
@@ -94,7 +94,7 @@ class MisplacedCopies:
             p for p in partitions if p <= last_compared
         ]
 
-    def complete_owners(self, partition: int) -> int:
+    def count_confirmed_owners(self, partition: int) -> int:
         """Count the owners of a partition that have confirmed that all of this node's data for the
         partition is on their disks.
         """

@@ -25,7 +25,7 @@ from cluster.messages import (
 )
 from cluster.outbox import Outbox, format_key
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.snapshot import DurationBuckets, OperationRates, bucket_of
+from cluster.values.snapshot import DurationBuckets, OperationRates, duration_bucket_index
 from cluster.values.versions import EMPTY, Context, Versions
 
 WriteRequest = PutRequest | DeleteRequest | UpdateRequest
@@ -196,13 +196,13 @@ class Latencies:
 def _bucket_durations(durations: list[int]) -> DurationBuckets:
     buckets: DurationBuckets = {}
     for duration_us in durations:
-        bucket = bucket_of(duration_us)
+        bucket = duration_bucket_index(duration_us)
         buckets[bucket] = buckets.get(bucket, 0) + 1
     return buckets
 
 
-def _percentile(ordered: list[int], percent: int) -> int:
-    return ordered[(len(ordered) - 1) * percent // 100] if ordered else 0
+def _percentile(sorted_values: list[int], percent: int) -> int:
+    return sorted_values[(len(sorted_values) - 1) * percent // 100] if sorted_values else 0
 
 
 ClientResponse = WriteResponse | ReadResponse | Refusal
@@ -214,7 +214,7 @@ REQUESTED_TRACES_PER_S: Final = 10
 """Maximum number of operations per second that a node traces at a client's request."""
 
 
-class Operations:
+class OpenOperations:
     """The operations that are open on this node, oldest first."""
 
     def __init__(self, out: Outbox, members: Membership) -> None:
@@ -270,7 +270,7 @@ class Operations:
             return True
         return self._out.may_trace(MESSAGES_PER_OPERATION)
 
-    def suboperation(self, op: Operation) -> Operation:
+    def open_background_copy(self, op: Operation) -> Operation:
         """Open a copy of an operation that runs in the background, with its own full timeout.
 
         The client of the original operation doesn't have to wait for the copy.
@@ -292,7 +292,7 @@ class Operations:
         """Create the internal read that runs before a CRDT update. The read isn't counted as a
         client operation.
         """
-        read = self.suboperation(op)
+        read = self.open_background_copy(op)
         read.request = GetRequest(op.request.key)
         read.on_result = on_result
         op.awaited_read = read.number

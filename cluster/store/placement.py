@@ -21,7 +21,7 @@ from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
 from cluster.values.snapshot import RingTable
 
 
-class Target(Struct, frozen=True):
+class WriteTarget(Struct, frozen=True):
     """One node that a write is sent to. If the node is a fallback for an unavailable owner,
     `hint_for` is the name of that owner.
     """
@@ -39,7 +39,7 @@ class Placement:
         self.uses_fallbacks = config.architecture.kind == "masterless"
         """Whether fallback nodes replace unavailable owners."""
         self._members = members
-        self.ring = self._build((out.name,))
+        self.ring = self._build_ring((out.name,))
         self.on_changed: Callable[[Ring, Ring], None] = lambda _old, _new: None
         """Callback that receives the old ring and the new ring after a change."""
         self._cache_version = -1
@@ -48,15 +48,15 @@ class Placement:
         self._owned_ring: Ring | None = None
         self._owned: tuple[int, ...] = ()
         """Cached list of the partitions that this node owns in `_owned_ring`."""
-        self._targets: dict[int, tuple[Target, ...]] = {}
+        self._targets: dict[int, tuple[WriteTarget, ...]] = {}
         self._readers: dict[int, tuple[NodeId, ...]] = {}
 
-    def _build(self, names: tuple[NodeId, ...]) -> Ring:
+    def _build_ring(self, names: tuple[NodeId, ...]) -> Ring:
         return build_layout(self._config.architecture, self._config.ring, names)
 
     def restore(self, names: tuple[NodeId, ...]) -> None:
         """Rebuild the ring from the member names that were saved before a restart."""
-        self.ring = self._build(names)
+        self.ring = self._build_ring(names)
         self._cache_version = -1
 
     def members_changed(self) -> None:
@@ -67,7 +67,7 @@ class Placement:
         names = self._members.ring_members()
         if not names:
             return  # If every member is draining, no node can take over, so the ring stays.
-        new = self._build(names)
+        new = self._build_ring(names)
         if new.digest == self.ring.digest:
             return
         old, self.ring = self.ring, new
@@ -103,14 +103,14 @@ class Placement:
     def owns(self, partition: int) -> bool:
         return self._members.me in self.ring.owners[partition]
 
-    def owned(self) -> tuple[int, ...]:
+    def owned_partitions(self) -> tuple[int, ...]:
         if self._owned_ring is not self.ring:
             me = self._members.me
             self._owned_ring = self.ring
             self._owned = tuple(p for p, owners in enumerate(self.ring.owners) if me in owners)
         return self._owned
 
-    def _is_usable(self, name: NodeId) -> bool:
+    def _is_alive_or_suspect(self, name: NodeId) -> bool:
         """Return whether a member is alive or only suspected. A suspect might still respond, so it
         is contacted too.
         """
@@ -123,7 +123,7 @@ class Placement:
         self._targets.clear()
         self._readers.clear()
 
-    def targets(self, partition: int) -> tuple[Target, ...]:
+    def targets(self, partition: int) -> tuple[WriteTarget, ...]:
         """Return the nodes that a write is sent to: each available owner, plus one fallback node
         for each unavailable owner.
         """
@@ -132,11 +132,11 @@ class Placement:
         cached = self._targets.get(partition)
         if cached is None:
             owners = self.ring.owners[partition]
-            chosen = [Target(owner) for owner in owners if self._is_usable(owner)]
-            unavailable = [owner for owner in owners if not self._is_usable(owner)]
+            chosen = [WriteTarget(owner) for owner in owners if self._is_alive_or_suspect(owner)]
+            unavailable = [owner for owner in owners if not self._is_alive_or_suspect(owner)]
             fallback_nodes = iter(self.fallbacks(partition) if unavailable else ())
             chosen += [
-                Target(node, owner)
+                WriteTarget(node, owner)
                 for owner, node in zip(unavailable, fallback_nodes, strict=False)
             ]
             cached = self._targets[partition] = tuple(chosen)
@@ -147,10 +147,10 @@ class Placement:
         if not self.uses_fallbacks:
             return []
         ring = self.ring
-        non_owners = ring.ranking(partition)[ring.replicas :]
+        non_owners = ring.preference_list(partition)[ring.replicas :]
         return [name for name in non_owners if self._members.alive(name)]
 
-    def readers(self, partition: int) -> tuple[NodeId, ...]:
+    def read_targets(self, partition: int) -> tuple[NodeId, ...]:
         """Return the nodes that a read queries, in order: this node, live owners, suspects and
         fallback nodes.
 

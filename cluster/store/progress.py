@@ -107,7 +107,7 @@ class PartitionTransfer(Struct):
             return "running"
         return "waiting" if self.waiting_on else "queued"
 
-    def rate(self, now: int) -> int:
+    def bytes_per_second(self, now: int) -> int:
         """Return the transfer rate from the current source, in bytes per second."""
         elapsed = now - self.started
         if not self.source or elapsed <= 0:
@@ -120,28 +120,28 @@ class PartitionTransfer(Struct):
         """
         if not self.source:
             return None
-        progress, rate = self.current_progress, self.rate(now)
+        progress, rate = self.current_progress, self.bytes_per_second(now)
         if not rate or not progress.keys:
             return None
         remaining_keys = max(0, progress.total - progress.keys)
         return remaining_keys * (progress.size // progress.keys) * SECOND // rate
 
-    def row(self, now: int, needed: int) -> TransferRow:
+    def row(self, now: int, sources_needed: int) -> TransferRow:
         return TransferRow(
             partition=self.partition,
             state=self.state,
             source=self.source,
             merged=tuple(sorted(self.merged)),
-            needed=needed,
+            needed=sources_needed,
             keys=self.keys,
             size=self.size,
-            rate=self.rate(now),
+            rate=self.bytes_per_second(now),
             eta_us=self.eta_us(now),
             waiting_on=self.waiting_on,
         )
 
 
-class SourceChoice:
+class SourceSelector:
     """Chooses the next source for a partition transfer, and decides when the transfer is complete.
 
     N-W+1 complete replicas are enough, because they overlap every write quorum of the previous
@@ -176,7 +176,7 @@ class SourceChoice:
         """Return whether this node has fetched all of a draining member's data for a partition."""
         return partition in self._fetched.get(source, ())
 
-    def needed(self) -> int:
+    def count_sources_needed(self) -> int:
         """Return the number of complete replicas that a transfer needs, which is N-W+1."""
         return max(1, self._placement.ring.replicas - self._config.write_quorum + 1)
 
@@ -184,9 +184,9 @@ class SourceChoice:
         """Return whether a partition transfer is finished. It is finished when it has copied from
         enough replicas, or from all replicas that it can get.
         """
-        if self.undrained(transfer):
+        if self.unfetched_draining_nodes(transfer):
             return False
-        if transfer.only_drainers or len(transfer.merged) >= self.needed():
+        if transfer.only_drainers or len(transfer.merged) >= self.count_sources_needed():
             return True
         owners = set(self._placement.ring.owners[transfer.partition]) - {self._out.name}
         live_members = set(self._members.others(MemberState.ALIVE))
@@ -200,10 +200,10 @@ class SourceChoice:
         An owner counts if its disk is about as new as this node's disk, or newer.
         """
         claims, owners = self._members.claims, self._placement.ring.owners[partition]
-        cutoff = self._members.own.disk - DISK_REPLACEMENT_WINDOW_MS
+        cutoff = self._members.own_claim.disk - DISK_REPLACEMENT_WINDOW_MS
         return sum(name in claims and claims[name].disk > cutoff for name in owners)
 
-    def undrained(self, transfer: PartitionTransfer) -> set[NodeId]:
+    def unfetched_draining_nodes(self, transfer: PartitionTransfer) -> set[NodeId]:
         """Return the draining members whose data for this partition still has to be fetched.
 
         A member that has rejoined the ring is excluded, because it keeps its data.
@@ -224,10 +224,10 @@ class SourceChoice:
         Draining members are tried first. They are followed by the partition's owners, its fallback
         nodes, and finally any live member.
         """
-        drainers = sorted(self.undrained(transfer))
+        drainers = sorted(self.unfetched_draining_nodes(transfer))
         if drainers or transfer.only_drainers:
             return min(drainers, key=lambda n: n in transfer.unresponsive, default=None)
-        ranked = self._placement.ring.ranking(transfer.partition)
+        ranked = self._placement.ring.preference_list(transfer.partition)
         alive = self._members.others(MemberState.ALIVE)
         fetched_from = transfer.asked | transfer.merged
         names = [n for n in ranked if n in alive and n not in fetched_from]
@@ -240,7 +240,7 @@ class SourceChoice:
         """
         return (
             transfer.source in transfer.incomplete_sources
-            and transfer.source not in self.undrained(transfer)
+            and transfer.source not in self.unfetched_draining_nodes(transfer)
         )
 
     def describe_wait(self, transfer: PartitionTransfer) -> str:

@@ -29,12 +29,12 @@ from cluster.facts import ReadRepaired
 from cluster.membership.membership import Membership
 from cluster.messages import GetRequest, ReadResponse, Refusal, ReplicaRead, ReplicaWrite
 from cluster.outbox import Outbox, format_key
-from cluster.store.operations import Operation, Operations
+from cluster.store.operations import OpenOperations, Operation
 from cluster.store.placement import Placement
 from cluster.store.replica import Replica
 from cluster.values.members import ALIVE, NOBODY, SUSPECT, NodeId
 from cluster.values.typed_records import is_reserved_type
-from cluster.values.versions import Versions, has_value, includes, merge, was_ever_written
+from cluster.values.versions import Versions, has_value, includes_versions, merge, was_ever_written
 
 
 class Reads:
@@ -47,7 +47,7 @@ class Reads:
         members: Membership,
         placement: Placement,
         replica: Replica,
-        operations: Operations,
+        operations: OpenOperations,
     ) -> None:
         self._out = out
         self._config = config
@@ -61,7 +61,7 @@ class Reads:
     def begin(self, op: Operation, request: GetRequest) -> None:
         op.w = request.r or self._config.read_quorum
         op.pw = request.pr
-        op.readers = self._placement.readers(op.partition)
+        op.readers = self._placement.read_targets(op.partition)
         needed = max(op.w, op.pw)
         if len(op.readers) < needed:
             detail = f"only {len(op.readers)} of {needed} required replicas are reachable"
@@ -76,19 +76,19 @@ class Reads:
         # response must not look like the last one.
         op.pending = dict.fromkeys(first_replicas, NOBODY)
         for node in first_replicas:
-            self._query(op, node)
-        if op.values and not op.answered and not self._is_conclusive(op):
+            self._query_replica(op, node)
+        if op.values and not op.answered and not self._can_return_early(op):
             # The key probably doesn't exist, so querying all nodes now saves a round trip.
             self._query_remaining(op)
 
-    def _query_next(self, op: Operation) -> None:
+    def _query_next_replica(self, op: Operation) -> None:
         if not op.candidates or op.answered:
             return
         node = op.candidates.popleft()
         op.pending[node] = NOBODY
-        self._query(op, node)
+        self._query_replica(op, node)
 
-    def _query(self, op: Operation, node: NodeId) -> None:
+    def _query_replica(self, op: Operation, node: NodeId) -> None:
         key = op.request.key
         if node == self._out.name:
             versions = self._replica.read(op.partition, key)
@@ -115,14 +115,14 @@ class Reads:
         op.values[node] = versions
         if receiving:
             op.saw_incomplete_replica = True
-            self._query_next(op)
+            self._query_next_replica(op)
         else:
             op.done.append(node)
             if node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
                 op.complete_owner_responses += owner
         if len(op.done) >= op.w or not op.pending:
-            self._check_progress(op)
+            self._decide_next_step(op)
 
     def _has_quorum(self, op: Operation) -> bool:
         counted = op.primaries if len(op.done) == op.primaries else self._count_quorum_responses(op)
@@ -144,7 +144,7 @@ class Reads:
             return 0
         return op.primaries + min(len(op.done) - op.primaries, max(0, op.w - alive))
 
-    def _check_progress(self, op: Operation) -> None:
+    def _decide_next_step(self, op: Operation) -> None:
         """Decide the next step of a read. If enough replicas have responded, finish the read.
         Otherwise, if no response is pending, query another node or fail the read.
         """
@@ -152,9 +152,9 @@ class Reads:
             return
         if self._has_quorum(op) and not (op.saw_incomplete_replica and op.pending):
             if not (op.all_owners and self._awaits_owner(op)):
-                self._conclude(op)
+                self._finish_with_quorum(op)
         elif not op.pending:
-            self._query_next(op)
+            self._query_next_replica(op)
             if not op.pending and not op.answered:
                 self._fail(op)
 
@@ -165,11 +165,11 @@ class Reads:
         owners = self._placement.ring.owners[op.partition]
         return any(node in op.pending and node not in op.replaced for node in owners)
 
-    def _conclude(self, op: Operation) -> None:
+    def _finish_with_quorum(self, op: Operation) -> None:
         """Finish a read that has a quorum. If the key wasn't found, query the remaining nodes
         first.
         """
-        if self._is_conclusive(op):
+        if self._can_return_early(op):
             self._finish(op)
             return
         self._query_remaining(op)
@@ -185,9 +185,9 @@ class Reads:
         op.candidates.clear()
         op.pending.update(dict.fromkeys(remaining, NOBODY))
         for node in remaining:
-            self._query(op, node)
+            self._query_replica(op, node)
 
-    def _is_conclusive(self, op: Operation) -> bool:
+    def _can_return_early(self, op: Operation) -> bool:
         """Return whether the versions found so far can be returned without querying all nodes.
 
         This is always true for internal reads, because rooms do their own check, and in
@@ -231,7 +231,7 @@ class Reads:
             not_queried = {*members, *self._members.ring_members()} - set(op.readers)
         unreachable = [
             name
-            for name in sorted({*members, *not_queried, *self._members.removed()})
+            for name in sorted({*members, *not_queried, *self._members.removed_members()})
             if name not in op.values
             and (name in op.pending or name in not_queried or not alive(name))
         ]
@@ -245,11 +245,11 @@ class Reads:
             return config.speculate_after_us  # This is a fast path for the common case.
         return min(max(config.speculate_after_us, usual), config.replica_timeout_us)
 
-    def speculate(self, op: Operation) -> None:
+    def send_speculative_read(self, op: Operation) -> None:
         """Query one more replica because a response is slow (Dean and Barroso 2013)."""
         if op.pending and op.candidates and not op.answered:
             self._operations.latencies.speculated += 1
-            self._query_next(op)
+            self._query_next_replica(op)
 
     def replace(self, op: Operation, unresponsive_node: NodeId) -> None:
         """Continue a read without an unresponsive replica. A late response from that replica still
@@ -257,13 +257,13 @@ class Reads:
         """
         op.replaced.add(unresponsive_node)
         if self._has_quorum(op) and not op.answered:
-            self._conclude(op)
+            self._finish_with_quorum(op)
         else:
-            self._query_next(op)
+            self._query_next_replica(op)
 
-    def expire(self, op: Operation) -> None:
+    def handle_timeout(self, op: Operation) -> None:
         """Finish or fail a read whose deadline has passed."""
-        if self._has_quorum(op) and (self._is_conclusive(op) or self._is_proven_absent(op)):
+        if self._has_quorum(op) and (self._can_return_early(op) or self._is_proven_absent(op)):
             self._finish(op)
         else:
             self._fail(op)
@@ -292,9 +292,9 @@ class Reads:
         response = ReadResponse(op.versions, tuple(op.done), op.primaries, out_of_reach)
         self._operations.finish(op, response, "ok" if exists else "absent")
         if op.replicas_differ:
-            self._repair(op)
+            self._send_read_repair(op)
 
-    def _repair(self, op: Operation) -> None:
+    def _send_read_repair(self, op: Operation) -> None:
         """Send the merged versions to the owners that returned stale data (read repair; Dynamo,
         section 5).
         """
@@ -304,7 +304,7 @@ class Reads:
             for node, versions in op.values.items()
             if versions is not op.versions
             and node in owners
-            and not includes(versions, op.versions)
+            and not includes_versions(versions, op.versions)
         ]
         if not stale_owners:
             return

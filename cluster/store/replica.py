@@ -28,7 +28,7 @@ from cluster.values.versions import (
     actor_for_write,
     merge,
     put,
-    size,
+    total_value_bytes,
     with_receipts,
 )
 
@@ -200,7 +200,7 @@ class Replica:
         if observed.siblings:
             before = merge(before, observed)
         write_id = request.write_id
-        if write_id is not None and (applied := self._find_applied(key, before, write_id)):
+        if write_id is not None and (applied := self._find_write_receipts(key, before, write_id)):
             if on_repeat is not None:
                 on_repeat(applied)
             unchanged = with_receipts(before, applied)
@@ -216,7 +216,7 @@ class Replica:
         if isinstance(after, Refusal):
             return after
         after = self._add_receipts(after, actor, request)
-        if (higher_token := _find_higher_token(key, before, after, actor)) > NO_TOKEN:
+        if (higher_token := _find_higher_fencing_token(key, before, after, actor)) > NO_TOKEN:
             return Refusal(
                 409, FENCED, fence_text(higher_token, self._out.name), higher_token.number
             )
@@ -225,11 +225,11 @@ class Replica:
             return _CONTEXT_TOO_LONG
         if len(after.siblings) > 1:
             too_many_siblings = len(after.siblings) > config.siblings_max
-            if too_many_siblings or size(after) > config.record_bytes_max:
+            if too_many_siblings or total_value_bytes(after) > config.record_bytes_max:
                 return _TOO_MANY_SIBLINGS
             self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         if before.receipts:
-            self._archive.keep_dropped(key, before.receipts, after.receipts)
+            self._archive.archive_dropped(key, before.receipts, after.receipts)
         self._store(partition, key, Record(after, actor), hint_for, on_stored)
         return after
 
@@ -243,7 +243,7 @@ class Replica:
             return after
         return with_receipts(after, request.receipts)
 
-    def _find_applied(self, key: bytes, versions: Versions, write_id: WriteId) -> Receipts:
+    def _find_write_receipts(self, key: bytes, versions: Versions, write_id: WriteId) -> Receipts:
         """Return the receipts of a write that `versions` include. The archive can also have receipts
         of writes that the record has since lost, for example to a failed disk write.
         """
@@ -297,7 +297,7 @@ class Replica:
             return
         record = self._records.load(partition, key)
         if record is None:
-            newer_versions = self._reaped_keys.filter_write(partition, key, versions)
+            newer_versions = self._reaped_keys.without_deleted_versions(partition, key, versions)
             if newer_versions.siblings or not versions.siblings:
                 self._store(partition, key, Record(newer_versions), hint_for, on_stored)
             else:
@@ -305,7 +305,7 @@ class Replica:
                 self._out.persist((), on_stored)
             return
         held = (
-            self._with_archived(key, record.versions, versions)
+            self._with_archived_receipts(key, record.versions, versions)
             if versions.receipts
             else record.versions
         )
@@ -314,12 +314,12 @@ class Replica:
             self._out.persist((), on_stored)
             return
         if after.receipts:
-            self._archive.keep_dropped(key, record.versions.receipts, after.receipts)
+            self._archive.archive_dropped(key, record.versions.receipts, after.receipts)
         self._store(partition, key, Record(after, record.local_actor), hint_for, on_stored)
 
-    def _with_archived(self, key: bytes, stored: Versions, incoming: Versions) -> Versions:
+    def _with_archived_receipts(self, key: bytes, stored: Versions, incoming: Versions) -> Versions:
         """Return `stored` with the archived receipts of the writes that `incoming` repeats."""
-        recalled = self._archive.recall(key, incoming.receipts)
+        recalled = self._archive.retried_write_receipts(key, incoming.receipts)
         if not recalled:
             return stored
         applied = tuple(r for r in recalled if stored.context.get(r.actor, 0) >= r.counter)
@@ -348,7 +348,7 @@ class Replica:
                     return
                 writes.append(hint)
             if self._out.may_trace():
-                depth = self._hints.depth(targets[0])
+                depth = self._hints.count_for_target(targets[0])
                 self._out.emit(HintStored(targets[0], format_key(key), depth))
         elif hint_for and hint_for != self._out.name:
             hint = self._hints.add(hint_for, partition, key)
@@ -357,7 +357,7 @@ class Replica:
         self._out.persist(tuple(writes), on_stored)
 
 
-def _find_higher_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
+def _find_higher_fencing_token(key: bytes, before: Versions, after: Versions, actor: str) -> Token:
     """Check a new write to a room's record against the stored fencing tokens. Return the higher
     token that blocks the write, or `NO_TOKEN` if the write is allowed.
     """

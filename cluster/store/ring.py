@@ -44,7 +44,7 @@ class Ring:
         default_factory=dict[int, tuple[NodeId, ...]], compare=False, repr=False
     )
 
-    def ranking(self, partition: int) -> tuple[NodeId, ...]:
+    def preference_list(self, partition: int) -> tuple[NodeId, ...]:
         """Return all members in order of preference for a partition: the owners, and then the
         fallback nodes.
 
@@ -109,7 +109,9 @@ def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int,
 
 
 @lru_cache(maxsize=256)
-def _build(members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float) -> Ring:
+def _compute_ring(
+    members: tuple[NodeId, ...], partitions: int, replicas: int, slack: float
+) -> Ring:
     replica_count = min(replicas, len(members))
     cap = ceil(partitions * replica_count / max(1, len(members)) * slack)
     load = dict.fromkeys(members, 0)
@@ -145,7 +147,7 @@ def build_ring(members: tuple[NodeId, ...], partitions: int, replicas: int, slac
     """Return the ring for a member set. The result is cached, so simulated nodes share one
     computation.
     """
-    return _build(tuple(sorted(members)), partitions, replicas, slack)
+    return _compute_ring(tuple(sorted(members)), partitions, replicas, slack)
 
 
 def build_layout(
@@ -257,7 +259,7 @@ class RingPlan(Struct, frozen=True):
     digest_after: str
 
 
-def plan(
+def plan_ring_change(
     ring: Ring,
     joins: tuple[NodeId, ...],
     drains: tuple[NodeId, ...],
@@ -300,8 +302,8 @@ def plan(
         moves=moves,
         shares=_shares(ring, after, moves),
         keys=_total_keys(moves),
-        balance_before=balance(ring),
-        balance_after=balance(after),
+        balance_before=max_to_mean_load(ring),
+        balance_after=max_to_mean_load(after),
         owners_wanted=owners_wanted,
         short_before=short_before,
         short_after=ring.partitions if after.replicas < owners_wanted else 0,
@@ -309,7 +311,7 @@ def plan(
     )
 
 
-def balance(ring: Ring) -> float:
+def max_to_mean_load(ring: Ring) -> float:
     """Return the highest member load divided by the mean load."""
     load = ring.load()
     return max(load.values()) * len(load) / max(1, sum(load.values()))

@@ -50,7 +50,7 @@ class TransferSource:
 
     def restore(self, complete: tuple[int, ...]) -> None:
         """Restore the set of complete partitions that was saved before a restart."""
-        self.complete = set(complete) & set(self._placement.owned())
+        self.complete = set(complete) & set(self._placement.owned_partitions())
 
     def mark_all_incomplete(self) -> None:
         """Mark every partition as incomplete, because this node might have missed writes."""

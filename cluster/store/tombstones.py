@@ -39,12 +39,20 @@ from cluster.membership.membership import Membership
 from cluster.messages import ReapAnswer, ReapAsk, ReapCommit, RecordPage, ReplicaWrite
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
-from cluster.store.operations import Operations
+from cluster.store.operations import OpenOperations
 from cluster.store.placement import Placement
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.receipts import Receipts
-from cluster.values.versions import EMPTY, Context, Record, Versions, merge, same_versions, size
+from cluster.values.versions import (
+    EMPTY,
+    Context,
+    Record,
+    Versions,
+    merge,
+    same_versions,
+    total_value_bytes,
+)
 
 RecordKey = tuple[int, bytes]
 """Location of a record in the store, as (partition, key)."""
@@ -106,7 +114,7 @@ class ReapedKeys:
         return self._config.seals_max - len(self._entries)
 
     def put(self, partition: int, key: bytes, context: Context, receipts: Receipts = ()) -> None:
-        """Add an entry in memory. The caller must persist the result of `blob` to make it durable.
+        """Add an entry in memory. The caller must persist the result of `to_disk_write` to make it durable.
 
         The entry keeps only the receipts of repeated writes, because no other write has an attempt
         that could still arrive.
@@ -116,11 +124,11 @@ class ReapedKeys:
         receipts = tuple(receipt for receipt in receipts if receipt.write in repeated)
         self._entries[partition, key] = _ReapedKey(partition, key, context, until, receipts)
 
-    def blob(self) -> PutMeta:
+    def to_disk_write(self) -> PutMeta:
         """Return a disk write that stores all entries."""
         return PutMeta(REAPED_KEYS_BLOB, _encode(tuple(self._entries.values())))
 
-    def expire(self) -> None:
+    def drop_expired(self) -> None:
         now = self._out.now
         expired = [location for location, entry in self._entries.items() if entry.until <= now]
         for location in expired:
@@ -137,7 +145,7 @@ class ReapedKeys:
         entry = self._entries.get((partition, key)) if self._entries else None
         return Versions(entry.context, (), entry.receipts) if entry is not None else EMPTY
 
-    def filter_write(self, partition: int, key: bytes, versions: Versions) -> Versions:
+    def without_deleted_versions(self, partition: int, key: bytes, versions: Versions) -> Versions:
         """Return an incoming write without the versions that were already deleted. This keeps a
         late write from restoring a key whose tombstone is gone.
 
@@ -151,7 +159,7 @@ _ROW_BYTES = 64
 """Bytes that each record counts against the scan limit, in addition to its key and values."""
 
 
-class _Round(Struct):
+class _ReapRound(Struct):
     """The state of this node's current proposal to remove a batch of tombstones."""
 
     number: int
@@ -176,7 +184,7 @@ class Reaper:
         placement: Placement,
         records: Records,
         hints: Hints,
-        operations: Operations,
+        operations: OpenOperations,
         reaped_keys: ReapedKeys,
     ) -> None:
         self._out = out
@@ -187,7 +195,7 @@ class Reaper:
         self._hints = hints
         self._operations = operations
         self._reaped_keys = reaped_keys
-        self._round: _Round | None = None
+        self._round: _ReapRound | None = None
         self._number = out.numbers
         self._partition = 0
         self._after = b""
@@ -199,7 +207,7 @@ class Reaper:
         self._found_tombstone = False
         """Whether the current partition scan has found a tombstone so far."""
 
-    def changed(self, partition: int, new: Record | None) -> None:
+    def on_record_changed(self, partition: int, new: Record | None) -> None:
         if new is None:
             return
         for sibling in new.versions.siblings:
@@ -221,7 +229,7 @@ class Reaper:
         removing a batch of them.
         """
         self._out.set_timer(("reap",), self._out.now + self._config.period_us)
-        self._reaped_keys.expire()
+        self._reaped_keys.drop_expired()
         round_ = self._round
         if round_ is not None:
             if self._out.now - round_.started < self._config.round_timeout_us:
@@ -231,11 +239,11 @@ class Reaper:
         partition, rows = self._scan_for_tombstones()
         if not rows:
             return
-        blocker = self._blocking_condition()
+        blocker = self._wait_reason()
         if blocker:
             self._report_wait(partition, len(rows), blocker)
             return
-        self._propose(partition, rows)
+        self._propose_removal(partition, rows)
 
     def _scan_for_tombstones(self) -> tuple[int, RecordPage]:
         """Find the next batch of tombstones that are old enough to be removed. Return their
@@ -261,11 +269,11 @@ class Reaper:
             due: list[tuple[bytes, Versions]] = []
             for key, record in rows:
                 self._after = key
-                byte_budget -= _ROW_BYTES + len(key) + size(record.versions)
+                byte_budget -= _ROW_BYTES + len(key) + total_value_bytes(record.versions)
                 self._found_tombstone = self._found_tombstone or any(
                     s.value is None for s in record.versions.siblings
                 )
-                if self._is_due(partition, record.versions):
+                if self._should_propose_removal(partition, record.versions):
                     due.append((key, record.versions))
                     if len(due) == self._config.batch:
                         break
@@ -273,7 +281,7 @@ class Reaper:
                 return partition, tuple(due)
         return 0, ()
 
-    def _is_due(self, partition: int, versions: Versions) -> bool:
+    def _should_propose_removal(self, partition: int, versions: Versions) -> bool:
         """Return whether this node should propose to remove a deleted key's record. All of the
         key's versions must be tombstones, and they must be old enough.
         """
@@ -288,29 +296,29 @@ class Reaper:
         """Return every known member whose disk might still contain data, including this node."""
         return tuple(n for n, claim in sorted(self._members.claims.items()) if may_have_data(claim))
 
-    def _blocking_condition(self) -> str:
+    def _wait_reason(self) -> str:
         for name in self._members_with_data():
             if name != self._out.name and not self._members.alive(name):
                 return f"{name} to return"
         return ""
 
-    def _propose(self, partition: int, rows: RecordPage) -> None:
+    def _propose_removal(self, partition: int, rows: RecordPage) -> None:
         self._number += 1
         members = self._members_with_data()
         waiting = list(members) if self._out.name in members else [self._out.name, *members]
-        round_ = _Round(self._number, partition, rows, self._out.now, waiting)
+        round_ = _ReapRound(self._number, partition, rows, self._out.now, waiting)
         round_.agreed = set(range(len(rows)))
         self._round = round_
         proposal = ReapAsk(self._number, partition, members, rows)
         for name in members:
             if name != self._out.name:
                 self._out.send(name, self._members.address(name), "stream", proposal)
-        self._confirm(proposal, self._out.name)
+        self._vote_on_proposal(proposal, self._out.name)
 
-    def _report_wait(self, partition: int, keys: int, reason: str) -> None:
+    def _report_wait(self, partition: int, key_count: int, reason: str) -> None:
         if reason != self._waiting_on:
             self._waiting_on = reason
-            self._out.emit(ReapingWaited(partition, keys, reason))
+            self._out.emit(ReapingWaited(partition, key_count, reason))
 
     def on_response(self, response: ReapAnswer, sender: NodeId) -> None:
         """Handle a member's response to this node's proposal to remove tombstones. When every
@@ -333,9 +341,9 @@ class Reaper:
             )
         elif not round_.waiting:
             self._round = None
-            self._commit(round_)
+            self._commit_removal(round_)
 
-    def _commit(self, round_: _Round) -> None:
+    def _commit_removal(self, round_: _ReapRound) -> None:
         rows = tuple(round_.rows[index] for index in sorted(round_.agreed))
         commit = ReapCommit(round_.partition, rows)
         for name in self._members_with_data():
@@ -351,9 +359,9 @@ class Reaper:
         """Validate another node's proposal to remove tombstones, and respond to it."""
         is_valid = proposal.partition < self._placement.ring.partitions
         if is_valid and sender in self._members.claims and len(proposal.rows) <= self._config.batch:
-            self._confirm(proposal, sender)
+            self._vote_on_proposal(proposal, sender)
 
-    def _confirm(self, proposal: ReapAsk, proposer: NodeId) -> None:
+    def _vote_on_proposal(self, proposal: ReapAsk, proposer: NodeId) -> None:
         agreed: list[int] = []
         mismatched: list[int] = []
         if set(self._members_with_data()) <= {*proposal.members, self._out.name}:
@@ -376,7 +384,7 @@ class Reaper:
             return
         # The entries must be on disk before the proposer relies on the confirmation.
         self._out.persist(
-            (self._reaped_keys.blob(),),
+            (self._reaped_keys.to_disk_write(),),
             lambda refused: None if refused else self._respond(proposer, answer),
         )
 

@@ -40,13 +40,13 @@ from cluster.membership.membership import Membership
 from cluster.messages import Fetch, FetchPage, Refusal
 from cluster.outbox import Outbox
 from cluster.store.placement import Placement
-from cluster.store.progress import PartitionTransfer, SourceChoice, SourceProgress, StoredTransfer
+from cluster.store.progress import PartitionTransfer, SourceProgress, SourceSelector, StoredTransfer
 from cluster.store.replica import Replica
 from cluster.store.ring import Ring
 from cluster.store.sender import TransferSource
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.snapshot import TransferRow
-from cluster.values.versions import size as size_of
+from cluster.values.versions import total_value_bytes as size_of
 
 
 class Throttle(Struct):
@@ -70,7 +70,7 @@ class Throttle(Struct):
             self.at = now
         return 0 if self.level >= 0 else -self.level * SECOND // self.bytes_per_s + 1
 
-    def spend(self, size: int) -> None:
+    def consume_bytes(self, size: int) -> None:
         if self.bytes_per_s:
             self.level -= size
 
@@ -109,7 +109,7 @@ class Transfers:
         self._cancelled: set[int] = set()
         self._stored: set[int] = set()
         """Partitions whose transfer progress is stored on disk."""
-        self._choice = SourceChoice(out, config, members, placement)
+        self._choice = SourceSelector(out, config, members, placement)
         self._by_number: dict[int, int] = {}
         self._number = out.numbers
         self._throttle = Throttle(config.transfer_bytes_per_s)
@@ -138,7 +138,7 @@ class Transfers:
         """Load a partition's saved transfer state. Return None if there is none, or if it is for
         another ring.
         """
-        blob = self._records.meta(_progress_name(partition))
+        blob = self._records.meta(_progress_meta_key(partition))
         if not blob:
             return None
         self._stored.add(partition)
@@ -177,9 +177,9 @@ class Transfers:
         are no longer needed.
         """
         complete = self.source.complete
-        incomplete = {p for p in self._placement.owned() if p not in complete}
+        incomplete = {p for p in self._placement.owned_partitions() if p not in complete}
         if self.unproven:
-            self.unproven.intersection_update(self._placement.owned())
+            self.unproven.intersection_update(self._placement.owned_partitions())
         for partition, transfer in list(self._transfers.items()):
             if transfer.only_drainers == (partition in incomplete):
                 self._remove_transfer(partition)
@@ -196,7 +196,7 @@ class Transfers:
         self.receiving.update(incomplete)
         if obsolete := self._cancelled - incomplete:
             self._cancelled -= obsolete
-            self._store_cancelled()
+            self._persist_cancellations()
         if new_partitions:
             self._out.emit(TransfersQueued(tuple(new_partitions), self._config.transfers_parallel))
         self.run_pending()
@@ -211,15 +211,15 @@ class Transfers:
         """
         return not (self.receiving or self.unproven)
 
-    def rows(self) -> tuple[TransferRow, ...]:
-        now, needed = self._out.now, self._choice.needed()
+    def status_rows(self) -> tuple[TransferRow, ...]:
+        now, needed = self._out.now, self._choice.count_sources_needed()
         return tuple(self._transfers[p].row(now, needed) for p in sorted(self._transfers))
 
     def _remove_transfer(self, partition: int) -> None:
         self._release_source(self._transfers.pop(partition))
         if partition in self._stored:
             self._stored.discard(partition)
-            self._out.persist((PutMeta(_progress_name(partition), b""),))
+            self._out.persist((PutMeta(_progress_meta_key(partition), b""),))
 
     def fetch_from_draining(
         self, draining_node: NodeId, partitions: tuple[int, ...]
@@ -246,7 +246,7 @@ class Transfers:
 
     # --- operator commands --------------------------------------------------------------------
 
-    def command(self, request: RequestId, command: TransferCommand) -> None:
+    def cancel_or_resume(self, request: RequestId, command: TransferCommand) -> None:
         """Cancel or resume the transfer of one partition, and respond when the change is on disk."""
         partition = command.partition
         transfer = self._transfers.get(partition)
@@ -271,10 +271,10 @@ class Transfers:
             transfer.retry_at = transfer.waited = 0
             self._cancelled.discard(partition)
             self._out.emit(TransferResumed(partition))
-        self._store_cancelled(request)
+        self._persist_cancellations(request)
         self.run_pending()
 
-    def _store_cancelled(self, request: RequestId | None = None) -> None:
+    def _persist_cancellations(self, request: RequestId | None = None) -> None:
         def on_persisted(refused: str) -> None:
             if request is not None:
                 error = Refusal(
@@ -300,7 +300,7 @@ class Transfers:
         for transfer in active:
             elapsed = now - transfer.requested_at
             if transfer.number and elapsed >= self._config.transfer_timeout_us:
-                self._stall(
+                self._abandon_failed_source(
                     transfer, f"{transfer.source} has not responded for {elapsed // 1_000} ms"
                 )
         running = 0
@@ -308,7 +308,7 @@ class Transfers:
             if running >= self._config.transfers_parallel:
                 break
             if not transfer.number and now >= transfer.retry_at:
-                self._advance(transfer)
+                self._continue_transfer(transfer)
             running += 1 if transfer.source else 0
         if self._transfers:
             wait = self._throttle.wait_us(now)
@@ -320,7 +320,7 @@ class Transfers:
         transfer.number = 0
         transfer.source = NOBODY
 
-    def _stall(self, transfer: PartitionTransfer, reason: str) -> None:
+    def _abandon_failed_source(self, transfer: PartitionTransfer, reason: str) -> None:
         """Give up on a transfer's current source because it has failed, and report the failure. The
         transfer tries other sources before it retries this one.
         """
@@ -328,7 +328,7 @@ class Transfers:
         transfer.unresponsive.add(transfer.source)
         self._release_source(transfer)
 
-    def _advance(self, transfer: PartitionTransfer) -> None:
+    def _continue_transfer(self, transfer: PartitionTransfer) -> None:
         if self._choice.is_complete(transfer):
             self._finish_transfer(transfer)
             return
@@ -399,7 +399,7 @@ class Transfers:
         for key, versions in page.records:
             size += len(key) + size_of(versions)
             self._replica.write(transfer.partition, key, versions)
-        self._throttle.spend(size)
+        self._throttle.consume_bytes(size)
         new_progress = SourceProgress(
             after=page.records[-1][0] if page.records else old_progress.after,
             keys=old_progress.keys + len(page.records),
@@ -411,13 +411,13 @@ class Transfers:
         # This write is a barrier. The page counts, and the next page is requested, only when the
         # merged records are on disk.
         self._out.persist(
-            self._progress_writes(transfer, new_progress, last=page.last),
+            self._progress_disk_writes(transfer, new_progress, last=page.last),
             lambda refused: self._on_page_persisted(
                 transfer, number, new_progress, page.last, refused
             ),
         )
 
-    def _progress_writes(
+    def _progress_disk_writes(
         self, transfer: PartitionTransfer, new_progress: SourceProgress, *, last: bool
     ) -> tuple[PutMeta, ...]:
         """Return the disk write that saves a transfer's progress along with a received page. Return
@@ -433,7 +433,7 @@ class Transfers:
             del progress[transfer.source]
             merged += () if new_progress.incomplete else (transfer.source,)
         saved = StoredTransfer(self._placement.ring.digest, merged, progress)
-        return (PutMeta(_progress_name(partition), msgspec.msgpack.encode(saved)),)
+        return (PutMeta(_progress_meta_key(partition), msgspec.msgpack.encode(saved)),)
 
     def _on_page_persisted(
         self,
@@ -461,7 +461,7 @@ class Transfers:
                 self.run_pending()  # The timer continues the transfer when the rate limit allows it.
             return
         self._finish_source(transfer, new_progress)
-        self._advance(transfer)
+        self._continue_transfer(transfer)
         self.run_pending()
 
     def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
@@ -497,7 +497,7 @@ class Transfers:
                 progress.keys,
                 progress.size,
                 progress.total,
-                transfer.rate(now),
+                transfer.bytes_per_second(now),
                 transfer.eta_us(now),
             )
         )
@@ -506,19 +506,19 @@ class Transfers:
         self._remove_transfer(transfer.partition)
         if transfer.only_drainers:
             return
-        self._update_unproven(transfer)
+        self._record_possible_gaps(transfer)
         self.receiving.discard(transfer.partition)
         self.source.complete.add(transfer.partition)
         self._out.emit(PartitionFilled(transfer.partition, len(self.receiving)))
         self._out.set_timer(("remember",), self._out.now + self._config.transfer_retry_us)
 
-    def _update_unproven(self, transfer: PartitionTransfer) -> None:
+    def _record_possible_gaps(self, transfer: PartitionTransfer) -> None:
         """Record whether a transferred partition might still be missing writes.
 
         That can happen if the transfer found too few complete replicas, and too many of the
         partition's owners have new disks.
         """
-        if len(transfer.merged) >= self._choice.needed():
+        if len(transfer.merged) >= self._choice.count_sources_needed():
             self.unproven.discard(transfer.partition)
         elif self._choice.new_disks(transfer.partition) >= self._config.write_quorum:
             self.unproven.add(transfer.partition)
@@ -529,10 +529,10 @@ class Transfers:
         """
         for transfer in list(self._transfers.values()):
             if transfer.source == name and transfer.number:
-                self._stall(transfer, f"the connection to {name} was lost")
+                self._abandon_failed_source(transfer, f"the connection to {name} was lost")
                 transfer.retry_at = self._out.now + self._config.transfer_retry_us
         self.run_pending()
 
 
-def _progress_name(partition: int) -> str:
+def _progress_meta_key(partition: int) -> str:
     return f"filling/{partition}"

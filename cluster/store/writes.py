@@ -25,8 +25,8 @@ from cluster.facts import Outcome
 from cluster.membership.membership import Membership
 from cluster.messages import Forward, Refusal, ReplicaWrite, UpdateRequest, WriteResponse
 from cluster.outbox import Outbox
-from cluster.store.operations import Operation, Operations, WriteRequest
-from cluster.store.placement import Placement, Target
+from cluster.store.operations import OpenOperations, Operation, WriteRequest
+from cluster.store.placement import Placement, WriteTarget
 from cluster.store.replica import Replica
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import Receipts, derive_write_id
@@ -44,7 +44,7 @@ class Writes:
         members: Membership,
         placement: Placement,
         replica: Replica,
-        operations: Operations,
+        operations: OpenOperations,
     ) -> None:
         self._out = out
         self._config = config
@@ -75,7 +75,7 @@ class Writes:
             return
         reachable = len(targets)
         if local_target is None:
-            local_target = Target(self._out.name)
+            local_target = WriteTarget(self._out.name)
             reachable += 1
         op.w = request.w or self._config.write_quorum
         op.pw = request.pw
@@ -99,7 +99,7 @@ class Writes:
                     self._send_to_fallback(op, owner, owner)
 
     def _apply_locally(
-        self, op: Operation, request: WriteRequest, local_target: Target
+        self, op: Operation, request: WriteRequest, local_target: WriteTarget
     ) -> Refusal | None:
         op.pending[local_target.node] = local_target.hint_for
         op.asked.add(local_target.node)
@@ -109,14 +109,14 @@ class Writes:
             local_target.hint_for,
             lambda refused: self.on_replica_response(op.number, self._out.name, refused),
             op.versions,
-            None if request.write_id is None else partial(_note_repeat, op, request),
+            None if request.write_id is None else partial(_record_duplicate_write, op, request),
         )
         if isinstance(versions, Refusal):
             return versions
         op.versions = versions
         return None
 
-    def _send(self, op: Operation, target: Target) -> None:
+    def _send(self, op: Operation, target: WriteTarget) -> None:
         op.pending[target.node] = target.hint_for
         op.asked.add(target.node)
         key = op.request.key
@@ -148,11 +148,13 @@ class Writes:
 
     # --- handling responses -------------------------------------------------------------------
 
-    def on_replica_response(self, number: int, node: NodeId, error: str, fence: int = 0) -> None:
+    def on_replica_response(
+        self, operation_id: int, node: NodeId, error: str, fence: int = 0
+    ) -> None:
         """Handle a replica's response to a write. `fence` is the number of the fencing token that
         blocked the write, or 0.
         """
-        op = self._operations.open.get(number)
+        op = self._operations.open.get(operation_id)
         if op is None or node not in op.pending:
             return
         hint_for = op.pending.pop(node)
@@ -184,10 +186,10 @@ class Writes:
                 self._operations.close(op)
 
     def on_forward_response(
-        self, number: int, response: WriteResponse | Refusal, sender: NodeId = NOBODY
+        self, operation_id: int, response: WriteResponse | Refusal, sender: NodeId = NOBODY
     ) -> None:
         """Handle the response from the node to which a write was forwarded."""
-        op = self._operations.open.get(number)
+        op = self._operations.open.get(operation_id)
         if op is None or op.answered or not op.forwarded_to:
             return
         if isinstance(response, Refusal):
@@ -233,13 +235,13 @@ class Writes:
         op.replaced.add(unresponsive_node)
         for node in self._placement.fallbacks(op.partition):
             if node not in op.asked and node != self._out.name:
-                self._send(op, Target(node, hint_target))
+                self._send(op, WriteTarget(node, hint_target))
                 return
         # No fallback node is left, so store the hint on this node.
         if hint_target != self._out.name:
             self._replica.write(op.partition, op.request.key, op.versions, hint_target)
 
-    def expire(self, op: Operation) -> None:
+    def handle_timeout(self, op: Operation) -> None:
         """Close a write whose deadline has passed. If too few replicas have acknowledged it, the
         client gets the response "maybe written".
         """
@@ -256,7 +258,7 @@ class Writes:
         self._operations.finish(op, response, "maybe written")
 
 
-def _note_repeat(op: Operation, request: WriteRequest, applied: Receipts) -> None:
+def _record_duplicate_write(op: Operation, request: WriteRequest, applied: Receipts) -> None:
     """Record that the attempts with the receipts `applied` have already made this write."""
     context = {} if isinstance(request, UpdateRequest) else request.context
     for receipt in applied:

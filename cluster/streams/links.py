@@ -1,6 +1,6 @@
 """The two ends of a link between pipeline stages.
 
-The receiving end (`Inlet`) requests items, and the sending end (`Outlet`) never exceeds
+The receiving end (`Inlet`) requests items, and the sending end (`LinkSender`) never exceeds
 that demand. Both keep running totals, from which the sender computes its losses. On a new link, the
 loss is the items that were sent but not received. If the receiver dies, the loss is the items that
 it isn't known to have forwarded, which can overcount. Every loss is counted as long as the sender
@@ -16,7 +16,7 @@ from cluster.config import FlowConfig
 from cluster.messages import FlowDemand, FlowItem
 
 
-class Inlet:
+class LinkReceiver:
     """The receiving end of a link between two pipeline stages."""
 
     def __init__(self, config: FlowConfig) -> None:
@@ -38,7 +38,7 @@ class Inlet:
         self._floor = 0
         self._early: set[int] = set()
 
-    def renew(self, link: int, epoch: int) -> None:
+    def start_new_link(self, link: int, epoch: int) -> None:
         """Start a new link to the upstream stage, with no items requested yet. Items that still
         arrive on the previous link are ignored.
         """
@@ -73,7 +73,7 @@ class Inlet:
         self.received_total += count
         return True
 
-    def stuck(self) -> bool:
+    def is_stalled(self) -> bool:
         """Return whether the link appears to be stuck. It is stuck if some sent items haven't
         arrived, and no item has arrived since the previous call.
         """
@@ -86,7 +86,7 @@ class Inlet:
         return False
 
 
-class Outlet:
+class LinkSender:
     """The sending end of a link between two pipeline stages."""
 
     def __init__(self) -> None:
@@ -164,7 +164,7 @@ class Outlet:
         self.closed = True
         self._lost_this_boot = self.total - self._settled
 
-    def batches(self, items_max: int) -> Iterator[tuple[FlowItem, ...]]:
+    def take_sendable_batches(self, items_max: int) -> Iterator[tuple[FlowItem, ...]]:
         """Remove the items that may be sent now, and yield them in batches of up to `items_max`."""
         while self.pending and self.open and not self.closed and self.sent < self.requested:
             count = min(len(self.pending), self.requested - self.sent, items_max)

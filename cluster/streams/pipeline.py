@@ -6,7 +6,7 @@ from cluster.config import SECOND, FlowConfig
 from cluster.values.pipelines import FlowEntry, FlowSpec
 
 
-def invalid_reason(spec: FlowSpec, config: FlowConfig) -> str:
+def spec_error_message(spec: FlowSpec, config: FlowConfig) -> str:
     """Return the reason that a pipeline definition is invalid, or an empty string if it is valid."""
     kinds = [stage.kind for stage in spec.stages]
     inner = kinds[1:-1]
@@ -24,7 +24,7 @@ def invalid_reason(spec: FlowSpec, config: FlowConfig) -> str:
         return f"limit_per_s must be at most {config.rate_max:,}"
     if spec.max_demand > config.demand_max:
         return f"max_demand must be at most {config.demand_max:,}"
-    if spec.low >= spec.max_demand:
+    if spec.low_watermark >= spec.max_demand:
         return "min_demand must be less than max_demand"
     if spec.queue_max > config.queue_max:
         return f"queue_max must be at most {config.queue_max:,}"
@@ -50,7 +50,7 @@ class PipelineRegistry:
         """Return all entries, including stopped pipelines, sorted by name."""
         return tuple(self._entries[name] for name in sorted(self._entries))
 
-    def has_room(self, name: str) -> bool:
+    def has_capacity_for(self, name: str) -> bool:
         entries = self._entries
         return (
             name in entries
@@ -64,7 +64,7 @@ class PipelineRegistry:
         """
         name = entry.spec.name
         known = self._entries.get(name)
-        if (known is not None and entry.order <= known.order) or not self.has_room(name):
+        if (known is not None and entry.order <= known.order) or not self.has_capacity_for(name):
             return False
         if known is None and len(self._entries) >= self._config.flows_max:
             stopped = [e for e in self._entries.values() if e.stopped]
@@ -76,7 +76,7 @@ class PipelineRegistry:
         return True
 
 
-class ArrivalSource:
+class ConstantRateSource:
     """A source at which items arrive at a constant rate, regardless of demand.
 
     Items also arrive while the producer's process is paused. Each item's arrival time follows from
@@ -96,20 +96,20 @@ class ArrivalSource:
             span = min(span, self._duration_us)
         return span * self._rate // SECOND
 
-    def arrival_time(self, number: int) -> int:
+    def arrival_time(self, item_number: int) -> int:
         """Return the arrival time of an item. Items are numbered from 1."""
-        return self._started_at - (-number * SECOND // self._rate)
+        return self._started_at - (-item_number * SECOND // self._rate)
 
     def waiting(self, now: int) -> int:
         return self.arrived(now) - self.taken
 
-    def waited_us(self, now: int) -> int:
+    def oldest_wait_us(self, now: int) -> int:
         """Return how long the oldest waiting item has waited, in microseconds, or 0 if none is
         waiting.
         """
         return now - self.arrival_time(self.taken + 1) if self.waiting(now) else 0
 
-    def next_at(self) -> int | None:
+    def next_arrival_time(self) -> int | None:
         """Return the arrival time of the next item to take, or None if the source is exhausted."""
         at = self.arrival_time(self.taken + 1)
         exhausted = self._duration_us and at - self._started_at > self._duration_us
@@ -128,14 +128,14 @@ class TokenBucket:
         self._tokens: int = self._capacity
         self._updated_at: int = now
 
-    def ready_at(self) -> int:
+    def next_token_time(self) -> int:
         """Return the earliest time at which the next item may be taken."""
         if not self._rate or self._tokens >= SECOND:
             return self._updated_at
         return self._updated_at - ((self._tokens - SECOND) // self._rate)
 
     def take(self, at: int) -> None:
-        """Consume one token at the time `at`, which must not be before `ready_at()`."""
+        """Consume one token at the time `at`, which must not be before `next_token_time()`."""
         if self._rate:
             at = max(at, self._updated_at)
             self._tokens = (

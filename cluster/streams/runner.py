@@ -24,7 +24,7 @@ from cluster.inputs import FlowCommand, FlowQuery, FlowRequest, FlowStop
 from cluster.membership.membership import Membership
 from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, Refusal
 from cluster.outbox import Outbox
-from cluster.streams.pipeline import PipelineRegistry, invalid_reason
+from cluster.streams.pipeline import PipelineRegistry, spec_error_message
 from cluster.streams.stage import PipelineStage, StageWorker, WaitingItem
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.pipelines import FlowEntry, FlowSpec, StageRow
@@ -63,7 +63,7 @@ class Pipelines:
             case FlowQuery():
                 self._run_stages()
                 rows = tuple(
-                    (s.entry.spec.name, s.row(self._out.now)) for s in self._sorted_stages()
+                    (s.entry.spec.name, s.metrics_row(self._out.now)) for s in self._sorted_stages()
                 )
                 return KnownFlows(self.registry.all(), rows)
             case FlowCommand(spec):
@@ -86,7 +86,7 @@ class Pipelines:
         return max(self._out.now, known.version + 1 if known is not None else 1)
 
     def _validate(self, spec: FlowSpec, known: FlowEntry | None) -> Refusal | None:
-        reason = invalid_reason(spec, self._config)
+        reason = spec_error_message(spec, self._config)
         if reason:
             return Refusal(400, "bad flow", reason)
         for stage in spec.stages:
@@ -101,7 +101,7 @@ class Pipelines:
                 "flow runs",
                 f"pipeline {spec.name} is already running; stop it before you declare it again",
             )
-        if not self.registry.has_room(spec.name):
+        if not self.registry.has_capacity_for(spec.name):
             limit = (
                 f"not declared: at most {self._config.flows_max} pipelines can run at the same time"
             )
@@ -111,14 +111,14 @@ class Pipelines:
     def _declare(self, entry: FlowEntry) -> None:
         for name in self._members.others(MemberState.SUSPECT):
             self._send(name, FlowAnnouncement((entry,)))
-        self._learn(entry)
+        self._apply_if_newer(entry)
 
     # --- starting and stopping stages ---------------------------------------------------------
 
     def on_announcement(self, body: FlowAnnouncement) -> None:
         for entry in body.entries:
-            if not invalid_reason(entry.spec, self._config):
-                self._learn(entry)
+            if not spec_error_message(entry.spec, self._config):
+                self._apply_if_newer(entry)
 
     def on_member_alive(self, name: NodeId) -> None:
         """Send all pipeline definitions to a member that has joined or recovered."""
@@ -126,10 +126,10 @@ class Pipelines:
         if entries:
             self._send(name, FlowAnnouncement(entries))
 
-    def _learn(self, entry: FlowEntry) -> None:
+    def _apply_if_newer(self, entry: FlowEntry) -> None:
         if not self.registry.learn(entry):
             return
-        self._stop(entry)
+        self._stop_local_stages(entry)
         if not entry.stopped:
             self._start(entry)
         if not self._checks_started:
@@ -154,14 +154,14 @@ class Pipelines:
         if names:
             out.emit(FlowStarted(spec.name, spec.way, tuple(names), entry.by))
 
-    def _stop(self, entry: FlowEntry) -> None:
+    def _stop_local_stages(self, entry: FlowEntry) -> None:
         """Stop the local stages of a pipeline and discard their items."""
         rows: list[StageRow] = []
         for key in [k for k in self.stages if k[0] == entry.spec.name]:
             stage = self.stages.pop(key)
-            rows.append(stage.row(self._out.now))
+            rows.append(stage.metrics_row(self._out.now))
             worker = self._workers[stage.worker]
-            worker.drop(stage)
+            worker.remove_stage(stage)
             if not worker.stages:
                 del self._workers[stage.worker]
             self._reported_full.discard(key)
@@ -210,9 +210,9 @@ class Pipelines:
                 self._open_link(stage)
         elif inlet.take(body.link, body.batch, body.sent, len(body.items)):
             for item in body.items:
-                stage.admit(WaitingItem(item.number, item.age_us, self._out.now))
+                stage.enqueue_or_reject(WaitingItem(item.number, item.age_us, self._out.now))
 
-    def link_closed(self, name: NodeId) -> None:
+    def mark_links_broken(self, name: NodeId) -> None:
         """Mark the links to a node as broken after its connection closed. Items in flight are lost."""
         for stage in self.stages.values():
             if stage.inlet is not None and stage.node(-1) == name:
@@ -237,7 +237,7 @@ class Pipelines:
         while True:
             next_at = [at for w in self._workers.values() if (at := w.run(now)) is not None]
             for stage in self.stages.values():
-                self._flush_outlet(stage)
+                self._send_ready_items(stage)
                 self._request_items(stage)
             if not self._local_messages:
                 break
@@ -249,7 +249,7 @@ class Pipelines:
                     self._apply_items(body, self._out.name)
         for key, stage in self.stages.items():
             self._report_losses(key, stage)
-            at = stage.next_arrival()
+            at = stage.next_arrival_time()
             if at is not None:
                 next_at.append(at)
         if next_at:
@@ -258,11 +258,11 @@ class Pipelines:
                 self._due = due
                 self._out.set_timer(RUN_TIMER, due)
 
-    def _flush_outlet(self, stage: PipelineStage) -> None:
+    def _send_ready_items(self, stage: PipelineStage) -> None:
         outlet = stage.outlet
         if outlet is None:
             return
-        for items in outlet.batches(self._config.batch_max):
+        for items in outlet.take_sendable_batches(self._config.batch_max):
             stage.leave(tuple(item.age_us for item in items))
             self._send_items(stage, items)
 
@@ -284,7 +284,7 @@ class Pipelines:
         if claim is None or inlet is None:
             return
         self._links += 1
-        inlet.renew(self._out.numbers + self._links, claim.epoch)
+        inlet.start_new_link(self._out.numbers + self._links, claim.epoch)
         inlet.requested = stage.demand_to_send()
         self._send_demand(stage)
 
@@ -308,7 +308,7 @@ class Pipelines:
             inlet.received_total,
             stage.settled,
         )
-        self._deliver(stage.node(-1), demand)
+        self._send_local_or_remote(stage.node(-1), demand)
 
     def _send_items(
         self, stage: PipelineStage, items: tuple[FlowItem, ...], *, closed: bool = False
@@ -322,9 +322,9 @@ class Pipelines:
         body = FlowItems(
             name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, closed
         )
-        self._deliver(to, body)
+        self._send_local_or_remote(to, body)
 
-    def _deliver(self, to: NodeId, body: FlowDemand | FlowItems) -> None:
+    def _send_local_or_remote(self, to: NodeId, body: FlowDemand | FlowItems) -> None:
         if to == self._out.name:
             self._local_messages.append(body)
         else:
@@ -346,7 +346,7 @@ class Pipelines:
             inlet, outlet = stage.inlet, stage.outlet
             claim = self._live_claim(stage.node(-1)) if inlet is not None else None
             if inlet is not None and claim is not None:
-                if inlet.broken or inlet.epoch != claim.epoch or inlet.stuck():
+                if inlet.broken or inlet.epoch != claim.epoch or inlet.is_stalled():
                     self._open_link(stage)
                 else:
                     self._send_demand(stage)
@@ -389,7 +389,7 @@ class Pipelines:
         for stage in self._sorted_stages():
             flows.setdefault(stage.entry.spec.name, []).append(stage)
         for name, stages in flows.items():
-            rows = tuple(stage.measure(now) for stage in stages)
+            rows = tuple(stage.take_metrics(now) for stage in stages)
             way = stages[0].entry.spec.way
             self._out.emit(FlowMeasured(name, way, now - self._measured_at, rows))
         self._measured_at = now

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from cluster.config import FlowConfig
 from cluster.messages import NO_LIMIT, FlowItem
-from cluster.streams.links import Inlet, Outlet
-from cluster.streams.pipeline import ArrivalSource, TokenBucket
+from cluster.streams.links import LinkReceiver, LinkSender
+from cluster.streams.pipeline import ConstantRateSource, TokenBucket
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowEntry, StageRow
 
@@ -43,11 +43,11 @@ class PipelineStage:
         """Name of the stage's worker. Only the names of unshared workers contain a slash."""
         self.queue: deque[WaitingItem] = deque()
         self.in_progress = 0
-        self.inlet = Inlet(config) if index else None
-        self.outlet = Outlet() if index + 1 < len(spec.stages) else None
-        self.source: ArrivalSource | None = None
+        self.inlet = LinkReceiver(config) if index else None
+        self.outlet = LinkSender() if index + 1 < len(spec.stages) else None
+        self.source: ConstantRateSource | None = None
         if not index:
-            self.source = ArrivalSource(self.spec.rate_per_s, now, spec.lasting_us)
+            self.source = ConstantRateSource(self.spec.rate_per_s, now, spec.lasting_us)
         self.bucket = TokenBucket(self.spec.limit_per_s, config, now)
         self.ready_since = now
         """Time since which the downstream stage has been ready for an item."""
@@ -96,10 +96,10 @@ class PipelineStage:
             count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
             since = now if self.uses_demand else source.arrival_time(number)
-            self.admit(WaitingItem(number, 0, since))
+            self.enqueue_or_reject(WaitingItem(number, 0, since))
         source.taken += count
 
-    def next_arrival(self) -> int | None:
+    def next_arrival_time(self) -> int | None:
         """Return the time at which the source will have its next item. Return None if the source is
         exhausted, or if the next stage hasn't requested more items.
         """
@@ -108,9 +108,9 @@ class PipelineStage:
             return None
         if self.uses_demand and outlet.capacity <= len(self.queue) + self.in_progress:
             return None
-        return source.next_at()
+        return source.next_arrival_time()
 
-    def admit(self, item: WaitingItem) -> None:
+    def enqueue_or_reject(self, item: WaitingItem) -> None:
         """Add an item to the queue, or count it as rejected if the stage is full."""
         if self.held >= self.limit:
             self.refused += 1
@@ -127,7 +127,7 @@ class PipelineStage:
         if not self.uses_demand:
             return NO_LIMIT - inlet.requested
         capacity = spec.max_demand - inlet.outstanding_demand - self.held
-        return capacity if capacity >= spec.max_demand - spec.low else 0
+        return capacity if capacity >= spec.max_demand - spec.low_watermark else 0
 
     @property
     def settled(self) -> int:
@@ -170,14 +170,14 @@ class PipelineStage:
 
     # --- metrics -----------------------------------------------------------------------------
 
-    def measure(self, now: int) -> StageRow:
+    def take_metrics(self, now: int) -> StageRow:
         """Return the stage's metrics and start a new measurement interval."""
-        row = self.row(now)
+        row = self.metrics_row(now)
         self._ages = []
         self.longest = row.queue
         return row
 
-    def row(self, now: int) -> StageRow:
+    def metrics_row(self, now: int) -> StageRow:
         ages = sorted(self._ages)
         inlet, outlet, source = self.inlet, self.outlet, self.source
         return StageRow(
@@ -192,7 +192,7 @@ class PipelineStage:
             refused=self.refused,
             lost=outlet.lost if outlet is not None else 0,
             waiting=source.waiting(now) if source is not None else 0,
-            waited_us=source.waited_us(now) if source is not None else 0,
+            waited_us=source.oldest_wait_us(now) if source is not None else 0,
             asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
             granted=max(0, outlet.requested - outlet.sent)
             if outlet is not None and self.uses_demand
@@ -218,7 +218,7 @@ class StageWorker:
         self._free_at = now
         """Time at which the current item will finish, or at which the last item finished."""
 
-    def drop(self, stage: PipelineStage) -> None:
+    def remove_stage(self, stage: PipelineStage) -> None:
         self.stages.remove(stage)
         if self._work is not None and self._work[0] is stage:
             self._work = None
@@ -252,7 +252,7 @@ class StageWorker:
         for position, stage in enumerate(self.stages):
             if stage.queue and stage.is_downstream_ready(now):
                 since = stage.queue[0].since
-                start = max(earliest, since, stage.ready_since, stage.bucket.ready_at())
+                start = max(earliest, since, stage.ready_since, stage.bucket.next_token_time())
                 rank = (start, since, position)
                 best = rank if best is None or rank < best else best
         return (best[0], self.stages[best[2]]) if best is not None else None

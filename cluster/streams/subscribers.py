@@ -34,7 +34,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import TopicCounts
 
 
-class _Budget:
+class _TokenBucket:
     """A token bucket with capacity for one second of tokens, counted in millionths of a token."""
 
     def __init__(self, per_s: int) -> None:
@@ -68,8 +68,8 @@ class BroadcastTracing:
     def __init__(self, out: Outbox, observe: ObserveConfig) -> None:
         self._out = out
         self._reserve = -(-observe.traced_broadcasts_per_s // 2)
-        self._publish_budget = _Budget(observe.traced_broadcasts_per_s)
-        self._delivery_budget = _Budget(observe.told_broadcasts_per_s)
+        self._publish_budget = _TokenBucket(observe.traced_broadcasts_per_s)
+        self._delivery_budget = _TokenBucket(observe.told_broadcasts_per_s)
 
     def mark(self, *, client: bool) -> int:
         """Return the trace timestamp for a new message, or 0 if the message shouldn't be traced."""
@@ -101,7 +101,7 @@ class BroadcastTracing:
                 )
             )
 
-    def report_scatter(
+    def report_direct_sends(
         self, topic: str, size: int, subscribers_by_node: Mapping[NodeId, int]
     ) -> None:
         """Emit a trace event for a message that was sent separately to each subscriber. The event
@@ -150,7 +150,7 @@ class Subscribers:
         self._tracing = tracing
         self._topics: dict[str, _TopicSubscribers] = {}
 
-    def subscribe(self, topic: str, subscribers: int) -> Refusal | None:
+    def set_subscriber_count(self, topic: str, subscribers: int) -> Refusal | None:
         """Set the number of simulated subscribers to a topic on this node."""
         entry = self._topics.get(topic) or _TopicSubscribers()
         return self._update_topic(topic, _TopicSubscribers(entry.listeners, subscribers))
@@ -179,7 +179,7 @@ class Subscribers:
             self._topics.pop(topic, None)
         return None
 
-    def topics(self, prefix: str) -> list[str]:
+    def topics_with_prefix(self, prefix: str) -> list[str]:
         """Return the topics that have subscribers on this node and start with `prefix`."""
         return [topic for topic in self._topics if topic.startswith(prefix)]
 
@@ -187,7 +187,7 @@ class Subscribers:
         entry = self._topics.get(topic)
         return entry.size if entry is not None else 0
 
-    def tally(self, published: int, missed: int) -> TopicCounts:
+    def topic_counts(self, published: int, missed: int) -> TopicCounts:
         topics = self._topics.values()
         return TopicCounts(len(topics), sum(entry.size for entry in topics), published, missed)
 
@@ -228,7 +228,7 @@ class Subscribers:
             )
             return Refusal(413, "too many subscribers", limit)
         out.published += 1
-        self._tracing.report_scatter(topic, len(payload), subscribers_by_node)
+        self._tracing.report_direct_sends(topic, len(payload), subscribers_by_node)
         for node in sorted(subscribers_by_node):
             for subscriber in range(1, subscribers_by_node[node] + 1):
                 body = SubscriberMessage(topic, subscriber, payload)
@@ -242,7 +242,7 @@ class Subscribers:
 CENSUS = ("spread", "census")
 
 
-class _PendingCensus(Struct):
+class _PendingCountQuery(Struct):
     """A message that is waiting for the other nodes to report their subscriber counts. It will then
     be sent separately to each subscriber.
     """
@@ -254,7 +254,7 @@ class _PendingCensus(Struct):
     found: dict[NodeId, int]
 
 
-class SubscriberCensus:
+class SubscriberCountQuery:
     """A query of every member's subscriber count, made before a message is sent separately to each
     subscriber.
 
@@ -270,10 +270,10 @@ class SubscriberCensus:
         self._config = config
         self._members = members
         self._subscribers = subscribers
-        self._pending: dict[int, _PendingCensus] = {}
+        self._pending: dict[int, _PendingCountQuery] = {}
         self._number = out.numbers
 
-    def scatter(self, request_id: RequestId, command: ScatterCommand) -> None:
+    def count_then_send(self, request_id: RequestId, command: ScatterCommand) -> None:
         """Query the subscriber counts, and send the message once all members respond or the query
         times out.
         """
@@ -289,7 +289,7 @@ class SubscriberCensus:
         local_count = self._subscribers.count(command.topic)
         due = self._out.now + self._config.census_timeout_us
         counts = {self._out.name: local_count} if local_count else {}
-        self._pending[self._number] = _PendingCensus(request_id, command, due, others, counts)
+        self._pending[self._number] = _PendingCountQuery(request_id, command, due, others, counts)
         for member in others:
             request = SubscribersAsk(self._number, command.topic)
             self._out.send(member, self._members.address(member), "stream", request)
@@ -310,15 +310,15 @@ class SubscriberCensus:
             census.found[sender] = body.subscribers
         self._send_if_complete(body.number)
 
-    def expire(self) -> None:
+    def finish_timed_out(self) -> None:
         for number in [n for n, census in self._pending.items() if census.due <= self._out.now]:
             self._send(number)
         if self._pending:
             self._out.set_timer(CENSUS, min(census.due for census in self._pending.values()))
 
-    def _send_if_complete(self, number: int) -> None:
-        if not self._pending[number].waiting:
-            self._send(number)
+    def _send_if_complete(self, query_id: int) -> None:
+        if not self._pending[query_id].waiting:
+            self._send(query_id)
 
     def _send(self, number: int) -> None:
         census = self._pending.pop(number)

@@ -44,11 +44,11 @@ from cluster.messages import (
     StreamPosition,
 )
 from cluster.outbox import Outbox
-from cluster.streams.subscribers import BroadcastTracing, SubscriberCensus, Subscribers
+from cluster.streams.subscribers import BroadcastTracing, SubscriberCountQuery, Subscribers
 from cluster.values.members import MemberState, NodeId
 
 
-def tree_links(
+def tree_neighbours(
     names: Sequence[NodeId], me: NodeId, topic: str, branches: int
 ) -> tuple[NodeId, ...]:
     """Return the neighbours of `me` in a topic's broadcast tree: its parent, followed by its
@@ -82,7 +82,7 @@ class KeptMessage(Struct, frozen=True):
     received_at: int
 
 
-class OriginStream(Struct):
+class PublisherStream(Struct):
     """The messages that this node has received from one run of one publishing node (the origin).
 
     The origin numbers its messages consecutively from 1 across all topics. Topics use different
@@ -115,7 +115,7 @@ class OriginStream(Struct):
     def mark_received(self, number: int) -> None:
         self.first = min(self.first, number) if self.first else number
         self.above.add(number)
-        self._advance_floor()
+        self._advance_contiguous_prefix()
 
     def skip_to(self, upto: int) -> int:
         """Stop waiting for messages up to the number `upto`, and return how many of them were
@@ -125,10 +125,10 @@ class OriginStream(Struct):
         missed = max(0, upto - max(self.floor, self.first - 1) - received)
         self.floor = max(self.floor, upto)
         self.above = {number for number in self.above if number > upto}
-        self._advance_floor()
+        self._advance_contiguous_prefix()
         return missed
 
-    def _advance_floor(self) -> None:
+    def _advance_contiguous_prefix(self) -> None:
         while self.floor + 1 in self.above:
             self.floor += 1
             self.above.discard(self.floor)
@@ -139,7 +139,7 @@ class MessageLog:
 
     def __init__(self, config: SpreadConfig) -> None:
         self._config = config
-        self._streams: dict[StreamKey, OriginStream] = {}
+        self._streams: dict[StreamKey, PublisherStream] = {}
         self._topics: dict[str, dict[tuple[StreamKey, int], BroadcastItem]] = {}
         self._order: deque[tuple[StreamKey, int]] = deque()
         self._bytes = 0
@@ -154,9 +154,9 @@ class MessageLog:
         key = (item.origin, item.epoch)
         stream = self._streams.get(key)
         if stream is None:
-            if not self._reserve_stream():
+            if not self._make_space_for_publisher():
                 return False
-            stream = self._streams[key] = OriginStream()
+            stream = self._streams[key] = PublisherStream()
         if item.number < 1 or stream.has_received(item.number):
             return False
         if len(stream.above) >= self._config.early_max and item.number != stream.floor + 1:
@@ -170,7 +170,7 @@ class MessageLog:
             self._evict_oldest()
         return True
 
-    def _reserve_stream(self) -> bool:
+    def _make_space_for_publisher(self) -> bool:
         """Try to make space for tracking another publisher's messages, and return whether there is
         space. If the log is full, a publisher with no retained messages is evicted.
         """
@@ -199,14 +199,14 @@ class MessageLog:
 
     # --- digest comparison ----------------------------------------------------------------------
 
-    def heads(self) -> tuple[StreamPosition, ...]:
+    def stream_positions(self) -> tuple[StreamPosition, ...]:
         """Return a summary of the messages received from each publishing node, for use in a digest."""
         return tuple(
             StreamPosition(origin, epoch, stream.floor, tuple(sorted(stream.above)))
             for (origin, epoch), stream in self._streams.items()
         )
 
-    def lacks(self, heads: tuple[StreamPosition, ...]) -> bool:
+    def is_behind_peer(self, heads: tuple[StreamPosition, ...]) -> bool:
         """Return whether a peer's digest includes a message that this node hasn't received."""
         for head in heads:
             stream = self._streams.get((head.origin, head.epoch))
@@ -252,7 +252,7 @@ class MessageLog:
                     positions.append(StreamPosition(*key, lost, ()))
         return tuple(positions)
 
-    def _highest_evicted(self, stream: OriginStream, head: StreamPosition | None) -> int:
+    def _highest_evicted(self, stream: PublisherStream, head: StreamPosition | None) -> int:
         """Return the highest message number that the peer lacks and this node has evicted, or 0."""
         floor = head.floor if head is not None else 0
         above = frozenset(head.above) if head is not None else frozenset[int]()
@@ -261,7 +261,7 @@ class MessageLog:
                 return number
         return 0
 
-    def give_up(self, head: StreamPosition) -> int:
+    def skip_evicted_messages(self, head: StreamPosition) -> int:
         """Stop waiting for a publisher's messages up to the position `head`, because a peer no
         longer keeps them. Return the number of messages that were lost.
 
@@ -272,8 +272,8 @@ class MessageLog:
         stream = self._streams.get(key)
         if stream is not None:
             return stream.skip_to(head.floor)
-        if self._reserve_stream():
-            self._streams[key] = OriginStream(floor=head.floor, forgotten=head.floor)
+        if self._make_space_for_publisher():
+            self._streams[key] = PublisherStream(floor=head.floor, forgotten=head.floor)
         return 0
 
 
@@ -309,11 +309,11 @@ class Topics:
         self.ledger = MessageLog(config)
         self._tracing = BroadcastTracing(out, observe)
         self.subscribers = Subscribers(out, config, members, self._tracing)
-        self.census = SubscriberCensus(out, config, members, self.subscribers)
+        self.census = SubscriberCountQuery(out, config, members, self.subscribers)
         self.given_links: tuple[NodeId, ...] = ()
         """Neighbours that an operator configured, or an empty tuple to use the broadcast tree."""
 
-    def _jittered_period(self) -> int:
+    def _jittered_period_us(self) -> int:
         period = self._config.exchange_period_us
         return period - period // 8 + self._rng.randint(0, period // 4)
 
@@ -322,7 +322,7 @@ class Topics:
             case "flush":
                 self.flush()
             case "census":
-                self.census.expire()
+                self.census.finish_timed_out()
             case _:
                 self.exchange()
 
@@ -334,7 +334,7 @@ class Topics:
         elif refusal := self._validate(request.topic, request.payload):
             self._out.reply(request_id, refusal)
         else:
-            self.census.scatter(request_id, request)
+            self.census.count_then_send(request_id, request)
 
     def _handle_request(
         self,
@@ -347,7 +347,7 @@ class Topics:
             case PublishCommand(topic, payload):
                 return self._validate(topic, payload) or self._publish(topic, payload, client=True)
             case SubscribeCommand(topic, subscribers):
-                return self.subscribers.subscribe(topic, subscribers)
+                return self.subscribers.set_subscriber_count(topic, subscribers)
             case ListenCommand(topic, listeners):
                 return self.subscribers.listen(topic, listeners)
             case TopicQuery(topic):
@@ -370,7 +370,7 @@ class Topics:
             )
         return None
 
-    def announce(self, topic: str, payload: bytes) -> None:
+    def publish_internal(self, topic: str, payload: bytes) -> None:
         """Publish a message for an internal component of the node. If the message exceeds a limit
         or is otherwise invalid, drop it silently.
         """
@@ -390,7 +390,7 @@ class Topics:
         traced_at = self._tracing.mark(client=client)
         item = BroadcastItem(topic, out.name, out.epoch, self._number, payload, 0, traced_at)
         if self._accept_item(item, out.name):
-            self._push([item], out.name)
+            self._queue_for_neighbours([item], out.name)
         return item
 
     def on_broadcast_items(self, body: BroadcastItems, sender: NodeId) -> None:
@@ -402,11 +402,11 @@ class Topics:
             item for item in received if self._accept_item(item, sender, repaired=body.recovered)
         ]
         for head in body.gone:
-            missed = self.ledger.give_up(head)
+            missed = self.ledger.skip_evicted_messages(head)
             if missed:
                 self._out.emit(MessagesMissed(head.origin, missed))
         if new_items:
-            self._push(new_items, sender)
+            self._queue_for_neighbours(new_items, sender)
             if body.more:
                 self._send_digest(sender, is_reply=True)
 
@@ -417,7 +417,7 @@ class Topics:
         self._tracing.report_arrival(item, sender, subscribers, repaired=repaired)
         if not self._exchange_started:
             self._exchange_started = True
-            self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
+            self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
         return True
 
     def links(self, topic: str) -> tuple[NodeId, ...]:
@@ -434,10 +434,10 @@ class Topics:
         if links is None:
             me = self._members.me
             names = sorted([*self._members.others(MemberState.SUSPECT), me])
-            links = self._trees[topic] = tree_links(names, me, topic, self._config.branches)
+            links = self._trees[topic] = tree_neighbours(names, me, topic, self._config.branches)
         return links
 
-    def _push(self, items: list[BroadcastItem], sender: NodeId) -> None:
+    def _queue_for_neighbours(self, items: list[BroadcastItem], sender: NodeId) -> None:
         touched: dict[NodeId, None] = {}
         for item in items:
             for link in self.links(item.topic):
@@ -492,7 +492,7 @@ class Topics:
 
     def exchange(self) -> None:
         """Send a digest to a random member, and schedule the next exchange."""
-        self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period())
+        self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
         if self._members.leaving:
             return
         self._exchanges += 1
@@ -504,7 +504,7 @@ class Topics:
             self._send_digest(self._rng.choice(others), is_reply=False)
 
     def _send_digest(self, to: NodeId, *, is_reply: bool) -> None:
-        self._send(to, BroadcastDigest(self.ledger.heads(), is_reply))
+        self._send(to, BroadcastDigest(self.ledger.stream_positions(), is_reply))
 
     def on_digest(self, body: BroadcastDigest, sender: NodeId) -> None:
         """Send a peer the messages that it is missing according to its digest. If this node is
@@ -524,5 +524,5 @@ class Topics:
         gone = self.ledger.evicted_positions(body.heads)
         if items or gone:
             self._send(sender, BroadcastItems(tuple(items), gone, more, recovered=True))
-        if not body.answer and self.ledger.lacks(body.heads):
+        if not body.answer and self.ledger.is_behind_peer(body.heads):
             self._send_digest(sender, is_reply=True)

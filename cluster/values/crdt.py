@@ -72,7 +72,7 @@ class SeenDots(Struct, frozen=True, array_like=True):
 NO_DOTS = SeenDots()
 
 
-def _compact(upto: Context, dots: Iterable[Dot]) -> SeenDots:
+def _compact_dots(upto: Context, dots: Iterable[Dot]) -> SeenDots:
     """Return a compact form of a set of update IDs (dots).
 
     Consecutive counters are folded into the version vector `upto`, which is modified in place. For
@@ -90,14 +90,14 @@ def _compact(upto: Context, dots: Iterable[Dot]) -> SeenDots:
 
 
 def seen_dots(dots: Iterable[Dot]) -> SeenDots:
-    return _compact({}, dots)
+    return _compact_dots({}, dots)
 
 
-def join_seen(a: SeenDots, b: SeenDots) -> SeenDots:
-    return _compact(join_contexts(a.upto, b.upto), (*a.cloud, *b.cloud))
+def merge_seen_dots(a: SeenDots, b: SeenDots) -> SeenDots:
+    return _compact_dots(join_contexts(a.upto, b.upto), (*a.cloud, *b.cloud))
 
 
-def join_entries(
+def merge_entries(
     a: dict[Dot, V], seen_a: SeenDots, b: dict[Dot, V], seen_b: SeenDots
 ) -> dict[Dot, V]:
     """Merge two replicas' maps from update IDs (dots) to values. This is the DotFun join of Almeida
@@ -110,7 +110,7 @@ def join_entries(
     return dict(sorted(kept.items(), key=lambda entry: entry[0]))
 
 
-def join_dots(
+def merge_dots(
     a: tuple[Dot, ...], seen_a: SeenDots, b: tuple[Dot, ...], seen_b: SeenDots
 ) -> tuple[Dot, ...]:
     """Merge two replicas' sets of update IDs (dots). This is the DotSet join of Almeida et al."""
@@ -195,7 +195,7 @@ def is_removal(update: Update) -> bool:
     return isinstance(change, SetRemove | MapRemove)
 
 
-def needs_read(update: Update) -> bool:
+def needs_read_first(update: Update) -> bool:
     """Return whether the key should be read before this update is applied.
 
     That is true for removals and register assignments, because they affect only the values that the
@@ -243,21 +243,21 @@ class Counter(Struct, frozen=True, array_like=True):
     seen: SeenDots
 
     def delta(self, change: CounterAdd, dot: Dot, _at: int = 0) -> Counter:
-        entries, replaced = _add_to_entry(self.entries, change.amount, dot)
+        entries, replaced = _add_to_counter_entry(self.entries, change.amount, dot)
         return Counter(entries, seen_dots([dot, *replaced]))
 
     def join(self, other: Counter) -> Counter:
-        entries = join_entries(self.entries, self.seen, other.entries, other.seen)
-        return Counter(entries, join_seen(self.seen, other.seen))
+        entries = merge_entries(self.entries, self.seen, other.entries, other.seen)
+        return Counter(entries, merge_seen_dots(self.seen, other.seen))
 
     def shown(self) -> int:
         return sum(self.entries.values())
 
     def excess(self, _limits: DataConfig) -> str:
-        return _check_counter_range(self.entries)
+        return _counter_range_error(self.entries)
 
 
-def _add_to_entry(
+def _add_to_counter_entry(
     entries: CounterEntries, amount: int, dot: Dot
 ) -> tuple[CounterEntries, list[Dot]]:
     """Add `amount` to one writer's total in a counter. Return the writer's new entry, and the IDs
@@ -267,7 +267,7 @@ def _add_to_entry(
     return {dot: sum(entries[entry_dot] for entry_dot in actor_dots) + amount}, actor_dots
 
 
-def _check_counter_range(entries: CounterEntries) -> str:
+def _counter_range_error(entries: CounterEntries) -> str:
     if any(abs(amount) > ENTRY_MAX for amount in entries.values()):
         return "the counter would overflow its 64-bit range"
     return ""
@@ -292,21 +292,21 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
     seen: SeenDots
 
     def delta(self, change: SetAdd | SetRemove, dot: Dot, _at: int = 0) -> AddWinsSet:
-        members, replaced = _changed_members(self.members, change, dot)
+        members, replaced = _set_members_delta(self.members, change, dot)
         return AddWinsSet(members, seen_dots([dot, *replaced]))
 
     def join(self, other: AddWinsSet) -> AddWinsSet:
-        members = join_members(self.members, self.seen, other.members, other.seen)
-        return AddWinsSet(members, join_seen(self.seen, other.seen))
+        members = merge_set_members(self.members, self.seen, other.members, other.seen)
+        return AddWinsSet(members, merge_seen_dots(self.seen, other.seen))
 
     def shown(self) -> list[Plain]:
         return sort_values(list(self.members))
 
     def excess(self, limits: DataConfig) -> str:
-        return _check_set_size(self.members, limits)
+        return _set_size_error(self.members, limits)
 
 
-def _changed_members(
+def _set_members_delta(
     members: Members, update: SetAdd | SetRemove, dot: Dot
 ) -> tuple[Members, list[Dot]]:
     """Compute the change that an addition or removal makes to a set. Return the elements of the
@@ -330,17 +330,17 @@ def _changed_members(
     return delta, replaced
 
 
-def join_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
+def merge_set_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
     """Merge the elements of two replicas of a set, or of a set field in a map."""
     joined: Members = {}
     for element in sort_values([*a, *(e for e in b if e not in a)]):
-        dots = join_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
+        dots = merge_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
         if dots:
             joined[element] = dots
     return joined
 
 
-def _check_set_size(members: Members, limits: DataConfig) -> str:
+def _set_size_error(members: Members, limits: DataConfig) -> str:
     if len(members) > limits.set_elements_max:
         return f"the set would exceed the limit of {limits.set_elements_max} elements"
     return ""
@@ -363,8 +363,8 @@ class Register(Struct, frozen=True, array_like=True):
         return Register({dot: change.value}, seen_dots([dot, *self.entries]))
 
     def join(self, other: Register) -> Register:
-        entries = join_entries(self.entries, self.seen, other.entries, other.seen)
-        return Register(entries, join_seen(self.seen, other.seen))
+        entries = merge_entries(self.entries, self.seen, other.entries, other.seen)
+        return Register(entries, merge_seen_dots(self.seen, other.seen))
 
     def shown(self) -> list[Plain]:
         return _distinct_values(self.entries)
@@ -432,10 +432,10 @@ class FieldMap(Struct, frozen=True, array_like=True):
             return FieldMap({}, {}, {}, seen_dots([dot, *self._field_dots(name)]))
         match change.update:
             case CounterAdd(amount):
-                entries, replaced = _add_to_entry(self.counters.get(name, {}), amount, dot)
+                entries, replaced = _add_to_counter_entry(self.counters.get(name, {}), amount, dot)
                 return FieldMap({name: entries}, {}, {}, seen_dots([dot, *replaced]))
             case SetAdd() | SetRemove() as update:
-                members, replaced = _changed_members(self.sets.get(name, {}), update, dot)
+                members, replaced = _set_members_delta(self.sets.get(name, {}), update, dot)
                 sets = {name: members} if members else {}
                 return FieldMap({}, sets, {}, seen_dots([dot, *replaced]))
             case RegisterSet(value):
@@ -449,10 +449,10 @@ class FieldMap(Struct, frozen=True, array_like=True):
     def join(self, other: FieldMap) -> FieldMap:
         a, b = self.seen, other.seen
         return FieldMap(
-            _join_fields(self.counters, a, other.counters, b, join_entries),
-            _join_fields(self.sets, a, other.sets, b, join_members),
-            _join_fields(self.registers, a, other.registers, b, join_entries),
-            join_seen(a, b),
+            _merge_fields(self.counters, a, other.counters, b, merge_entries),
+            _merge_fields(self.sets, a, other.sets, b, merge_set_members),
+            _merge_fields(self.registers, a, other.registers, b, merge_entries),
+            merge_seen_dots(a, b),
         )
 
     def shown(self) -> dict[str, object]:
@@ -479,12 +479,12 @@ class FieldMap(Struct, frozen=True, array_like=True):
     def excess(self, limits: DataConfig) -> str:
         if len(self.counters) + len(self.sets) + len(self.registers) > limits.map_fields_max:
             return f"the map would exceed the limit of {limits.map_fields_max} fields"
-        errors = [_check_counter_range(entries) for entries in self.counters.values()]
-        errors += [_check_set_size(members, limits) for members in self.sets.values()]
+        errors = [_counter_range_error(entries) for entries in self.counters.values()]
+        errors += [_set_size_error(members, limits) for members in self.sets.values()]
         return next(filter(None, errors), "")
 
 
-def _join_fields(
+def _merge_fields(
     a: dict[str, dict[F, V]],
     seen_a: SeenDots,
     b: dict[str, dict[F, V]],
@@ -505,25 +505,25 @@ State = Counter | AddWinsSet | FieldMap | Register | Lww
 # --- parsing updates from JSON -------------------------------------------------------------------
 
 
-class _Add(Struct, forbid_unknown_fields=True):
+class _CounterAddBody(Struct, forbid_unknown_fields=True):
     add: Amount
 
 
-class _SetChange(Struct, forbid_unknown_fields=True):
+class _SetChangeBody(Struct, forbid_unknown_fields=True):
     add: Elements | None = None
     remove: Elements | None = None
 
 
-class _Set(Struct, forbid_unknown_fields=True):
+class _SetValueBody(Struct, forbid_unknown_fields=True):
     set: Plain
 
 
-class _RemoveField(Struct, forbid_unknown_fields=True):
+class _RemoveFieldBody(Struct, forbid_unknown_fields=True):
     remove: FieldName
 
 
 def _parse_set_update(body: bytes) -> SetAdd | SetRemove:
-    change = msgspec.json.decode(body, type=_SetChange)
+    change = msgspec.json.decode(body, type=_SetChangeBody)
     if change.add is not None and change.remove is None:
         return SetAdd(change.add)
     if change.remove is not None and change.add is None:
@@ -534,7 +534,7 @@ def _parse_set_update(body: bytes) -> SetAdd | SetRemove:
 def _parse_map_update(body: bytes) -> MapUpdate | MapRemove:
     parts = msgspec.json.decode(body, type=dict[str, msgspec.Raw])
     if "field" not in parts:
-        return MapRemove(msgspec.json.decode(body, type=_RemoveField).remove)
+        return MapRemove(msgspec.json.decode(body, type=_RemoveFieldBody).remove)
     field = msgspec.json.decode(parts.pop("field"), type=FieldName)
     kind = msgspec.json.decode(parts.pop("type", b'""'), type=str)
     if kind not in FIELD_TYPES:
@@ -570,7 +570,7 @@ TYPES: Final[dict[TypeName, CrdtType]] = {
     "counter": CrdtType(
         Counter({}, NO_DOTS),
         (CounterAdd,),
-        lambda body: CounterAdd(msgspec.json.decode(body, type=_Add).add),
+        lambda body: CounterAdd(msgspec.json.decode(body, type=_CounterAddBody).add),
         '{"add": 1}',
         "number",
     ),
@@ -591,14 +591,14 @@ TYPES: Final[dict[TypeName, CrdtType]] = {
     "register": CrdtType(
         Register({}, NO_DOTS),
         (RegisterSet,),
-        lambda body: RegisterSet(msgspec.json.decode(body, type=_Set).set),
+        lambda body: RegisterSet(msgspec.json.decode(body, type=_SetValueBody).set),
         '{"set": "a"}',
         "value",
     ),
     "lww": CrdtType(
         Lww(),
         (LwwSet,),
-        lambda body: LwwSet(msgspec.json.decode(body, type=_Set).set),
+        lambda body: LwwSet(msgspec.json.decode(body, type=_SetValueBody).set),
         '{"set": "a"}',
         "value",
     ),
@@ -621,14 +621,14 @@ def plain(state: State) -> Shown:
     return state.shown()
 
 
-def join(a: State, b: State) -> State:
+def merge_states(a: State, b: State) -> State:
     """Merge two CRDT states, which must have the same type."""
     assert type(a) is type(b), "cannot join states of different types"
     other: Any = b
     return a.join(other)
 
 
-def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
+def apply_update(state: State, update: Update, dot: Dot, at: int = 0) -> State:
     """Return the state after applying an update, which has the unique ID `dot` and the time `at` in
     microseconds.
 
@@ -638,4 +638,4 @@ def apply(state: State, update: Update, dot: Dot, at: int = 0) -> State:
         "the update doesn't match the type of the state"
     )
     change: Any = update
-    return join(state, state.delta(change, dot, at))
+    return merge_states(state, state.delta(change, dot, at))

@@ -65,7 +65,7 @@ class Fault(NamedTuple):  # A msgspec Struct would add 20 ms to `masterless --he
     """
 
     @property
-    def on_links(self) -> bool:
+    def affects_network(self) -> bool:
         """Whether the fault affects a node's network traffic and is removed by `heal`."""
         return self.makes_unresponsive and self.inverse == "heal"
 

@@ -70,7 +70,7 @@ class FlowSpec(Struct, frozen=True, forbid_unknown_fields=True):
     """Time for which items arrive after the producer starts, in microseconds, or 0 for no limit."""
 
     @property
-    def low(self) -> int:
+    def low_watermark(self) -> int:
         """The level at which a stage requests more items. It is `min_demand`, which defaults to
         half of `max_demand`.
         """

@@ -122,12 +122,12 @@ def is_one_write_later(new: Receipts, old: Receipts) -> bool:
     )
 
 
-def trim_receipts(receipts: Receipts, live: Collection[Dot] = ()) -> Receipts:
-    """Drop the oldest receipts that exceed the limits, except those of the versions in `live`."""
+def trim_receipts(receipts: Receipts, live_dots: Collection[Dot] = ()) -> Receipts:
+    """Drop the oldest receipts that exceed the limits, except those of the versions in `live_dots`."""
     if len(receipts) <= RECEIPTS_MAX:
         return receipts
     if not any(map(_is_repeated, receipts)):  # This is the common case.
-        oldest = [r for r in receipts[:-RECEIPTS_MAX] if (r.actor, r.counter) in live]
+        oldest = [r for r in receipts[:-RECEIPTS_MAX] if (r.actor, r.counter) in live_dots]
         return (*oldest, *receipts[-RECEIPTS_MAX:])
     repeated = {r.write for r in receipts if r.repeated}
     free = {False: RECEIPTS_MAX, True: REPEAT_RECEIPTS_MAX}
@@ -135,7 +135,7 @@ def trim_receipts(receipts: Receipts, live: Collection[Dot] = ()) -> Receipts:
     for receipt in reversed(receipts):
         kind = receipt.write in repeated
         free[kind] -= 1
-        if free[kind] >= 0 or (receipt.actor, receipt.counter) in live:
+        if free[kind] >= 0 or (receipt.actor, receipt.counter) in live_dots:
             kept.append(receipt)
     return tuple(reversed(kept))
 
@@ -149,7 +149,7 @@ class ReceiptArchive:
         self._keys: OrderedDict[bytes, OrderedDict[bytes, Receipt]] = OrderedDict()
         self._count = 0
 
-    def keep_dropped(self, key: bytes, before: Receipts, after: Receipts) -> None:
+    def archive_dropped(self, key: bytes, before: Receipts, after: Receipts) -> None:
         """Archive the receipts that a key's record lost in a change from `before` to `after`."""
         if len(before) < RECEIPTS_MAX:
             return
@@ -176,7 +176,7 @@ class ReceiptArchive:
         archived = self._keys[key].get(write_id.write) if key in self._keys else None
         return find_receipts(receipts if archived is None else (*receipts, archived), write_id)
 
-    def recall(self, key: bytes, receipts: Receipts) -> Receipts:
+    def retried_write_receipts(self, key: bytes, receipts: Receipts) -> Receipts:
         """Return the archived receipts of the repeated writes among `receipts`, oldest first."""
         archived = self._keys.get(key)
         if archived is None:
@@ -184,7 +184,7 @@ class ReceiptArchive:
         writes = set(map(_write_of, filter(_is_repeated, receipts)))
         return tuple(sorted(archived[write] for write in writes if write in archived))
 
-    def reaches_back(self, key: bytes, receipts: Receipts, since: int) -> bool:
+    def covers_writes_since(self, key: bytes, receipts: Receipts, since: int) -> bool:
         """Return whether the key's `receipts` and the archive together cover every write since the
         time `since`. The serials must be consecutive, as those of a master are.
         """

@@ -139,22 +139,22 @@ def fence_text(higher_token: Token, node: str) -> str:
     return f"{FENCED} by token {higher_token.number} of {higher_token.node or 'nobody'}, known to {node}"  # verbatim
 
 
-def fence_number(text: str) -> int:
+def fence_number(error_message: str) -> int:
     """Extract the number of a fencing token from an error message. Nodes of release 0.1 report the
     number only in this way. Return 0 if the message has no number.
     """
-    match = re.match(rf"{FENCED} by token (\d{{1,16}}) ", text)
+    match = re.match(rf"{FENCED} by token (\d{{1,16}}) ", error_message)
     return int(match.group(1)) if match else 0
 
 
-def read_fence(fence: int, text: str) -> int:
+def read_fence(token_number: int, error_message: str) -> int:
     """Return the number of the fencing token that blocked a write, or 0 if no token blocked it.
 
-    `fence` and `text` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
+    `token_number` and `error_message` are the field and the message of a `Refusal` or a `ReplicaWritten`. The
     message is read only if the field is unset, which is the case if a node of release 0.1 sent or
     relayed it.
     """
-    return fence or fence_number(text)
+    return token_number or fence_number(error_message)
 
 
 def fencing_token(stored: Versions, incoming: Versions) -> Token:

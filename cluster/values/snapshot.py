@@ -103,7 +103,7 @@ added exactly.
 _PRECISION_BITS = 3
 
 
-def bucket_of(us: int) -> int:
+def duration_bucket_index(us: int) -> int:
     """Return the histogram bucket for a duration in microseconds.
 
     As in HdrHistogram, each doubling has eight buckets, so a bucket's midpoint is within 6% of the
@@ -123,11 +123,11 @@ def bucket_midpoint(bucket: int) -> float:
     return low + ((1 << shift) - 1) / 2
 
 
-def percentile_of(times: DurationBuckets, percent: int) -> float:
+def percentile_us(histogram: DurationBuckets, percent: int) -> float:
     """Return a percentile of a duration histogram in microseconds, or -1 if the histogram is empty."""
-    rank = (sum(times.values()) - 1) * percent // 100
-    for bucket in sorted(times):
-        rank -= times[bucket]
+    rank = (sum(histogram.values()) - 1) * percent // 100
+    for bucket in sorted(histogram):
+        rank -= histogram[bucket]
         if rank < 0:
             return bucket_midpoint(bucket)
     return -1.0

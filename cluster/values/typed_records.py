@@ -25,9 +25,9 @@ from cluster.values.crdt import (
     Shown,
     State,
     Update,
-    apply,
-    join,
-    join_seen,
+    apply_update,
+    merge_seen_dots,
+    merge_states,
     type_name,
 )
 from cluster.values.receipts import Receipts
@@ -85,7 +85,7 @@ def decode(sibling: Sibling) -> State | None:
         return None  # Invalid data from a peer is treated as a plain value.
 
 
-def state_of(versions: Versions) -> State | None:
+def merged_crdt_state(versions: Versions) -> State | None:
     """Merge a key's concurrent values into one CRDT state. Return None unless they all have the
     same CRDT type.
 
@@ -101,7 +101,7 @@ def state_of(versions: Versions) -> State | None:
         states.append(state)
     if not states or any(type(state) is not type(states[0]) for state in states):
         return None
-    state = reduce(join, states)
+    state = reduce(merge_states, states)
     if isinstance(state, AddWinsSet) and versions.receipts:
         return _drop_repeated_additions(state, versions.receipts)
     return state
@@ -123,7 +123,7 @@ def _drop_repeated_additions(state: AddWinsSet, receipts: Receipts) -> AddWinsSe
     return AddWinsSet(members, state.seen)
 
 
-def _keep_receipted(
+def _restore_receipted_dots(
     old: AddWinsSet, new: AddWinsSet, addition: SetAdd, receipts: Receipts
 ) -> AddWinsSet:
     """Restore the dots that an addition has replaced although they have a receipt. Otherwise,
@@ -145,7 +145,7 @@ def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
     register becomes the list of its concurrent values, and a last-write-wins register becomes its
     single value.
     """
-    state = state_of(versions)
+    state = merged_crdt_state(versions)
     return None if state is None else (type_name(state), state.shown())
 
 
@@ -156,7 +156,7 @@ def update_versions(
     ID of the writer. If the update can't be applied, return an `UpdateRejection`.
     """
     update_type = TYPE_OF[type(update)]
-    old_state = state_of(stored) if has_value(stored) else TYPES[update_type].empty
+    old_state = merged_crdt_state(stored) if has_value(stored) else TYPES[update_type].empty
     if old_state is None or type_name(old_state) != update_type:
         current_content = "conflicting values" if old_state is None else f"a {type_name(old_state)}"
         if old_state is None and len(stored.siblings) == 1:
@@ -166,17 +166,17 @@ def update_versions(
             "the context of a read, or use another key",
             "type-conflict" if old_state is None and len(stored.siblings) > 1 else "wrong-type",
         )
-    field_error = _check_field_type(old_state, update)
+    field_error = _field_type_error(old_state, update)
     if field_error:
         return UpdateRejection(field_error, "wrong-field-type")
     next_counter = stored.context.get(actor, 0) + 1
-    new_state = apply(
-        _with_seen(old_state, SeenDots(stored.context)), update, (actor, next_counter), at
+    new_state = apply_update(
+        _with_seen_dots(old_state, SeenDots(stored.context)), update, (actor, next_counter), at
     )
     if stored.receipts and isinstance(update, SetAdd):
         assert isinstance(old_state, AddWinsSet)
         assert isinstance(new_state, AddWinsSet)
-        new_state = _keep_receipted(old_state, new_state, update, stored.receipts)
+        new_state = _restore_receipted_dots(old_state, new_state, update, stored.receipts)
     blob = _encode(new_state)
     if not isinstance(update, SetRemove | MapRemove):
         if len(blob) > limits.value_bytes_max:
@@ -189,13 +189,13 @@ def update_versions(
     return put(stored, stored.context, actor, blob, PREFIX + update_type, at)
 
 
-def _with_seen(state: State, additional_dots: SeenDots) -> State:
+def _with_seen_dots(state: State, additional_dots: SeenDots) -> State:
     if isinstance(state, Lww):
         return state
-    return msgspec.structs.replace(state, seen=join_seen(state.seen, additional_dots))
+    return msgspec.structs.replace(state, seen=merge_seen_dots(state.seen, additional_dots))
 
 
-def _check_field_type(state: State, update: Update) -> str:
+def _field_type_error(state: State, update: Update) -> str:
     if not isinstance(state, FieldMap) or not isinstance(update, MapUpdate):
         return ""
     update_type = TYPE_OF[type(update.update)]

@@ -79,7 +79,7 @@ def join_contexts(a: Context, b: Context) -> Context:
     return joined
 
 
-def _replaces(new: Versions, old: Versions) -> bool:
+def _supersedes_all(new: Versions, old: Versions) -> bool:
     """Return whether `new` has exactly one value and that value supersedes every version in `old`.
     This is the common case in a merge.
     """
@@ -105,7 +105,7 @@ def merge(a: Versions, b: Versions) -> Versions:
     """
     if a == b:
         return a
-    if _replaces(b, a):
+    if _supersedes_all(b, a):
         if not a.receipts or is_one_write_later(b.receipts, a.receipts):
             return b
         return with_receipts(b, a.receipts)
@@ -121,7 +121,7 @@ def merge(a: Versions, b: Versions) -> Versions:
     if not a.receipts and not b.receipts:
         return merged
     receipts = join_receipts(a.receipts, b.receipts)
-    deleted = (*_deleted_typed(a, b, receipts), *_deleted_typed(b, a, receipts))
+    deleted = (*_deleted_crdt_siblings(a, b, receipts), *_deleted_crdt_siblings(b, a, receipts))
     return _drop_repeats(merged, receipts, deleted)
 
 
@@ -132,7 +132,7 @@ def with_receipts(versions: Versions, receipts: Receipts) -> Versions:
     return Versions(versions.context, versions.siblings, joined)
 
 
-def _is_typed(sibling: Sibling) -> bool:
+def _is_crdt(sibling: Sibling) -> bool:
     return sibling.content_type.startswith(TYPED_PREFIX)
 
 
@@ -148,18 +148,18 @@ def _drop_repeats(versions: Versions, receipts: Receipts, deleted: tuple[Sibling
     kept = tuple(
         s
         for s in versions.siblings
-        if (s not in deleted if _is_typed(s) else (s.actor, s.counter) not in repeats)
+        if (s not in deleted if _is_crdt(s) else (s.actor, s.counter) not in repeats)
     )
     live = {(s.actor, s.counter) for s in kept}
     return Versions(versions.context, kept, trim_receipts(receipts, live))
 
 
-def _deleted_typed(a: Versions, b: Versions, receipts: Receipts) -> tuple[Sibling, ...]:
+def _deleted_crdt_siblings(a: Versions, b: Versions, receipts: Receipts) -> tuple[Sibling, ...]:
     """Return the typed siblings of `a` if `b` has deleted or overwritten all of their updates. This
     is the case if every write that `b` hasn't seen is another attempt of a write that it has seen.
     """
-    typed = tuple(filter(_is_typed, a.siblings))
-    if not typed or any(map(_is_typed, b.siblings)):
+    typed = tuple(filter(_is_crdt, a.siblings))
+    if not typed or any(map(_is_crdt, b.siblings)):
         return ()
     seen = {r.write for r in receipts if b.context.get(r.actor, 0) >= r.counter}
     repeats = {(r.actor, r.counter) for r in receipts if r.write in seen}
@@ -171,7 +171,7 @@ def _deleted_typed(a: Versions, b: Versions, receipts: Receipts) -> tuple[Siblin
     return typed if has_nothing_new else ()
 
 
-def includes(a: Versions, b: Versions) -> bool:
+def includes_versions(a: Versions, b: Versions) -> bool:
     """Return whether `a` already contains or supersedes every version in `b`."""
     merged = merge(a, b)
     return merged is a or same_versions(merged, a)
@@ -204,7 +204,7 @@ def put(
     joined[actor] = counter
     if len(kept) == 1 or not stored.receipts:
         return Versions(joined, tuple(kept), stored.receipts)
-    deleted = _deleted_typed(stored, Versions(context, ()), stored.receipts)
+    deleted = _deleted_crdt_siblings(stored, Versions(context, ()), stored.receipts)
     return _drop_repeats(Versions(joined, tuple(kept)), stored.receipts, deleted)
 
 
@@ -235,7 +235,7 @@ def was_ever_written(versions: Versions) -> bool:
     return has_value(versions) or sum(versions.context.values()) > len(versions.siblings)
 
 
-def size(versions: Versions) -> int:
+def total_value_bytes(versions: Versions) -> int:
     """Return the total size of the sibling values in bytes."""
     return sum(len(s.value) for s in versions.siblings if s.value is not None)
 
@@ -271,7 +271,7 @@ def actor_for_write(
     return f"{prefix}{serial:x}"
 
 
-def replica_of(actor: str) -> str:
+def node_of_actor(actor: str) -> str:
     return actor.rsplit(".", 2)[0]
 
 
@@ -296,20 +296,20 @@ def position(key: bytes) -> bytes:
     return blake2b(key, digest_size=POSITION_BYTES).digest()
 
 
-def leaf_of(key_position: bytes, leaves: int) -> int:
-    """Return the index of the hash tree leaf that contains a key's position. `leaves` is the number
+def merkle_leaf_index(key_position: bytes, leaf_count: int) -> int:
+    """Return the index of the hash tree leaf that contains a key's position. `leaf_count` is the number
     of leaves, which is a power of two.
     """
-    return int.from_bytes(key_position[:2], "big") * leaves >> 16
+    return int.from_bytes(key_position[:2], "big") * leaf_count >> 16
 
 
-def leaf_range(leaf: int, leaves: int) -> tuple[bytes, bytes]:
+def merkle_leaf_range(leaf: int, leaf_count: int) -> tuple[bytes, bytes]:
     """Return the inclusive start and the exclusive end of the positions in a leaf.
 
     The bounds are two-byte prefixes, except that the end of the last leaf is longer than any
     position, because no two-byte prefix sorts after all positions.
     """
-    width = LEAVES_MAX // leaves
+    width = LEAVES_MAX // leaf_count
     first, next_start = leaf * width, (leaf + 1) * width
     end = (
         next_start.to_bytes(2, "big") if next_start < LEAVES_MAX else b"\xff" * (POSITION_BYTES + 1)

@@ -9,9 +9,10 @@ from threading import Thread
 import msgspec
 
 from cluster.compat.adapters.workers import ignoring_closed_output, print_json
-from cluster.experiments.overlay.simulation import broadcast_traces
-from cluster.experiments.pairs.model import PairRecord, play
-from cluster.experiments.pairs.overload import flood_series
+from cluster.experiments.overlay.simulation import record_broadcast_traces
+from cluster.experiments.pairs.model import PairRecord
+from cluster.experiments.pairs.model import run_experiment as play
+from cluster.experiments.pairs.overload import measure_queue_series
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.workers import ORPHANED, limit_cpu_time, reduce_gc_frequency
 from talk.stage.pair_worker import WORK_S
@@ -46,7 +47,7 @@ def run_animation() -> int:
     Thread(target=_exit_with_parent, name="parent", daemon=True).start()
     reduce_gc_frequency()
     limit_cpu_time(WORK_S)
-    simulate = flood_series if sys.argv[1] == "queues" else broadcast_traces
+    simulate = measure_queue_series if sys.argv[1] == "queues" else record_broadcast_traces
     with ignoring_closed_output():
         sys.stdout.buffer.write(msgspec.msgpack.encode(simulate(int(sys.argv[2]))))
         sys.stdout.buffer.flush()

@@ -26,20 +26,20 @@ _EXECUTING: Final = ("+exec", "+auto_exec", "+render", "+image", "+validate", "+
 """Prefixes of the attributes that make presenterm run a program."""
 
 
-def split_info(info: str) -> tuple[str, list[str]]:
+def split_info(fence_info: str) -> tuple[str, list[str]]:
     """Split the text after a block's opening fence into the language and the attributes."""
-    info = info.strip()
-    name = match[0] if (match := _LANGUAGE.match(info)) else ""
-    suffix = _LANGUAGE_SUFFIX.match(info, len(name))
-    return name, _ATTRIBUTE.findall(info, suffix.end() if suffix else len(name))
+    fence_info = fence_info.strip()
+    name = match[0] if (match := _LANGUAGE.match(fence_info)) else ""
+    suffix = _LANGUAGE_SUFFIX.match(fence_info, len(name))
+    return name, _ATTRIBUTE.findall(fence_info, suffix.end() if suffix else len(name))
 
 
-def apply_attributes(source: DeckSource, block: Block, info: str) -> Block:
-    """Return a copy of a code block with the attributes from `info` applied.
+def apply_attributes(source: DeckSource, block: Block, fence_info: str) -> Block:
+    """Return a copy of a code block with the attributes from `fence_info` applied.
 
-    `info` is the text that follows the block's opening fence.
+    `fence_info` is the text that follows the block's opening fence.
     """
-    for attribute in split_info(info)[1]:
+    for attribute in split_info(fence_info)[1]:
         if attribute == "+line_numbers":
             block = replace(block, line_numbers=True)
         elif attribute.startswith("{"):

@@ -128,11 +128,11 @@ def parse_front_matter(
     return settings
 
 
-def _typo_hint(source: DeckSource, word: str, known: Sequence[str]) -> str:
+def _typo_hint(source: DeckSource, word: str, known_keywords: Sequence[str]) -> str:
     """Return a suggestion to append to a warning if `word` resembles a known keyword."""
     if len(source.warnings) >= MISTAKES_MAX:
         return ""
-    similar = get_close_matches(word, known, n=1, cutoff=0.7)
+    similar = get_close_matches(word, known_keywords, n=1, cutoff=0.7)
     return f"; did you mean {similar[0]}?" if similar else ""
 
 
@@ -268,14 +268,14 @@ class _BoundedLoader(yaml.BaseLoader):
         node = super().compose_node(parent, index)
         self._depth -= 1
         if parent is None and node is not None:
-            self._check_expanded(node, 1)
+            self._check_alias_expansion(node, 1)
         return node
 
     def _check_depth(self, depth: int) -> None:
         if depth > DEPTH_MAX:
             raise _RejectedYamlError(f"is nested more than {DEPTH_MAX} levels deep")
 
-    def _check_expanded(self, node: yaml.Node, depth: int) -> None:
+    def _check_alias_expansion(self, node: yaml.Node, depth: int) -> None:
         """Reject a YAML node that would be too large or too deeply nested after its aliases are
         expanded.
         """
@@ -288,7 +288,7 @@ class _BoundedLoader(yaml.BaseLoader):
         if not isinstance(node, yaml.ScalarNode):
             for item in node.value:
                 for child in item if isinstance(node, yaml.MappingNode) else (item,):
-                    self._check_expanded(child, depth + 1)
+                    self._check_alias_expansion(child, depth + 1)
         elif control := CONTROL_CHARACTER.search(node.value):
             raise _RejectedYamlError(f"has a control character (U+{ord(control[0]):04X})")
 

@@ -72,21 +72,21 @@ def _normalize_spaces(line: str) -> str:
     return " ".join(line.split())
 
 
-def _find_block_end(lines: Sequence[str], first: int) -> int:
-    """Return the index of the last line of the block that starts at index `first`."""
-    indent = _indent(lines[first])
-    last, after_decorator = first, _is_decorator(lines[first])
-    for index in range(first + 1, len(lines)):
+def _find_block_end(lines: Sequence[str], start_index: int) -> int:
+    """Return the index of the last line of the block that starts at index `start_index`."""
+    indent = _indent_width(lines[start_index])
+    last, after_decorator = start_index, _is_decorator(lines[start_index])
+    for index in range(start_index + 1, len(lines)):
         line = lines[index]
         if not line.strip():
             continue
-        continues = _indent(line) == indent and (
+        continues = _indent_width(line) == indent and (
             after_decorator or _CONTINUATION.match(line.strip())
         )
-        if not continues and _indent(line) <= indent:
+        if not continues and _indent_width(line) <= indent:
             break
         last = index
-        if _indent(line) == indent:
+        if _indent_width(line) == indent:
             after_decorator = _is_decorator(line)
     return last
 
@@ -95,12 +95,12 @@ def _is_decorator(line: str) -> bool:
     return line.lstrip().startswith(_DECORATOR_PREFIXES)
 
 
-def _indent(line: str) -> int:
+def _indent_width(line: str) -> int:
     return len(line) - len(line.lstrip())
 
 
 def _dedent(lines: Sequence[str]) -> tuple[str, ...]:
-    margin = min((_indent(line) for line in lines if line.strip()), default=0)
+    margin = min((_indent_width(line) for line in lines if line.strip()), default=0)
     return tuple(line[margin:].rstrip() for line in lines)
 
 

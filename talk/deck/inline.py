@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from markdown_it.tree import SyntaxTreeNode
 
 from talk.deck.grammar.tokens import DeckSource, quote
-from talk.deck.limits import replace_controls
+from talk.deck.limits import replace_control_chars
 from talk.deck.model import Run, Style
 
 _STYLES: Final[dict[str, Style]] = {
@@ -60,7 +60,7 @@ class InlineText:
         self.links = tuple(span.url for spans in lines for span in spans if span.style == "link")
 
     def _add_text(self, text: str, style: Style, url: str = "") -> None:
-        self._spans[-1].append(_Span(replace_controls(text), "link" if url else style, url))
+        self._spans[-1].append(_Span(replace_control_chars(text), "link" if url else style, url))
 
     def _add_node(self, node: SyntaxTreeNode, style: Style, url: str) -> None:
         style = style if style == "strike" else _STYLES.get(node.type, style)
@@ -106,7 +106,7 @@ class InlineText:
 
 def footnote_mark(node: SyntaxTreeNode) -> str:
     """Return the mark, such as `[a]`, of a footnote or of a reference to a footnote."""
-    return replace_controls(f"[{node.meta['label']}]")
+    return replace_control_chars(f"[{node.meta['label']}]")
 
 
 def _merge_spans(spans: list[_Span]) -> list[_Span]:

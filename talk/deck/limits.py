@@ -45,7 +45,7 @@ class DeckBudget:
     def __init__(self) -> None:
         self._used = dict.fromkeys(DECK_LIMITS, 0)
 
-    def spend(self, resource: Resource, amount: int, line: int = 1) -> None:
+    def count_usage(self, resource: Resource, amount: int, line: int = 1) -> None:
         """Count `amount` against the deck's limit for a resource. Raises `DeckLimitError` if the
         limit is exceeded.
         """
@@ -55,6 +55,6 @@ class DeckBudget:
             raise DeckLimitError(f"a deck can have at most {maximum:,} {unit}; shorten it", line)
 
 
-def replace_controls(text: str) -> str:
+def replace_control_chars(text: str) -> str:
     """Replace each control character with a visible dot."""
     return CONTROL_CHARACTER.sub("·", text)

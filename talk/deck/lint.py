@@ -72,7 +72,7 @@ def lint(deck: Deck) -> list[LintWarning]:
     """Return a deck's lint warnings: first those about the whole deck, then those for each slide."""
     warnings = [
         replace(warning, path=deck.path)
-        for warning in (*_check_duration(deck), *_check_fallback(deck))
+        for warning in (*_check_talk_duration(deck), *_check_fallback_recording(deck))
     ]
     warnings += [
         LintWarning(item.line, item.message, "ignored", item.path) for item in deck.warnings
@@ -93,7 +93,7 @@ def lint(deck: Deck) -> list[LintWarning]:
 # --- slide text ------------------------------------------------------------------------------------
 
 
-def _check_empty(slide: Slide) -> Iterator[LintWarning]:
+def _check_empty_slide(slide: Slide) -> Iterator[LintWarning]:
     if not (slide.title or slide.blocks or diagrams_of(slide)):
         yield LintWarning(slide.line, "this slide is empty", "empty")
     if slide.steps and slide.steps > max((block.last_step for block in slide.blocks), default=0):
@@ -174,7 +174,7 @@ def _check_notes(slide: Slide) -> Iterator[LintWarning]:
         yield LintWarning(slide.line, message, "note")
 
 
-def _check_slide_plan(slide: Slide) -> Iterator[LintWarning]:
+def _check_slide_planned_time(slide: Slide) -> Iterator[LintWarning]:
     if is_in_main_sequence(slide) and not slide.seconds:
         key = "intro" if slide.number == 1 and slide.line == 1 else "plan"
         yield LintWarning(
@@ -182,7 +182,7 @@ def _check_slide_plan(slide: Slide) -> Iterator[LintWarning]:
         )
 
 
-def _check_duration(deck: Deck) -> Iterator[LintWarning]:
+def _check_talk_duration(deck: Deck) -> Iterator[LintWarning]:
     planned = sum(slide.seconds for slide in deck.slides if is_in_main_sequence(slide))
     if not deck.seconds:
         yield LintWarning(1, "this talk has no duration; add talk: {duration: 45min}", "plan")
@@ -207,7 +207,7 @@ def _check_standalone_slide(slide: Slide) -> Iterator[LintWarning]:
 # --- cues and claims -------------------------------------------------------------------------------
 
 
-def _check_fallback(deck: Deck) -> Iterator[LintWarning]:
+def _check_fallback_recording(deck: Deck) -> Iterator[LintWarning]:
     waiting = [slide for slide in deck.slides if any(_wait_steps(slide))]
     if waiting and not deck.fallback:
         numbers = ", ".join(str(slide.number) for slide in waiting)
@@ -255,7 +255,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
         elif claim.when == "within" and not slide.cues:
             message = "this claim has a deadline, but the slide has no cue that could make it true"
             yield LintWarning(claim.line, message, "undecided")
-        elif claim.when == "within" and _is_trivial_agreement(slide, claim):
+        elif claim.when == "within" and _is_premature_agreement_claim(slide, claim):
             message = (
                 "this claim holds trivially, because the nodes still agree until they "
                 "detect the fault; claim what they detect, or use `at end`"
@@ -263,7 +263,7 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
             yield LintWarning(claim.line, message, "undecided")
 
 
-def _is_trivial_agreement(slide: Slide, claim: DeckClaim) -> bool:
+def _is_premature_agreement_claim(slide: Slide, claim: DeckClaim) -> bool:
     """Return whether a slide's claim that the nodes agree is checked too early to prove anything.
 
     Right after a fault, the nodes still agree simply because none of them has detected the fault
@@ -296,7 +296,7 @@ def _check_trigger_nodes(
             if (
                 name not in touched
                 and node_number(name) <= spec.nodes
-                and _requires_event(condition)
+                and _needs_event_to_hold(condition)
             ):
                 message = f"this cue waits for a change in {name}, but no action affects that node"
                 yield LintWarning(cue.line, message, "unreachable")
@@ -306,7 +306,7 @@ def _node_arguments(condition: Predicate | None) -> Iterator[str]:
     return (arg for arg in (condition.args if condition else ()) if node_number(arg))
 
 
-def _requires_event(condition: Predicate | None) -> bool:
+def _needs_event_to_hold(condition: Predicate | None) -> bool:
     """Return whether a condition can only become true after some event has occurred.
 
     This is the case if the condition requires a nonzero value, as `suspecting n4 >= 1` does.
@@ -314,7 +314,7 @@ def _requires_event(condition: Predicate | None) -> bool:
     return condition is not None and condition.relation in (">", ">=", "=") and condition.bound != 0
 
 
-def _check_languages(slide: Slide) -> Iterator[LintWarning]:
+def _check_code_languages(slide: Slide) -> Iterator[LintWarning]:
     """Yield a warning for each misspelled code block language.
 
     A typo such as `life` for `live` would otherwise silently display the block as code.
@@ -333,14 +333,14 @@ def _known_languages() -> list[str]:
 
 
 CHECKS: Final = (
-    _check_empty,
+    _check_empty_slide,
     _check_word_count,
     _check_notes,
-    _check_slide_plan,
+    _check_slide_planned_time,
     _check_standalone_slide,
     _check_cues,
     _check_claims,
-    _check_languages,
+    _check_code_languages,
 )
 """The checks that examine a single slide."""
 

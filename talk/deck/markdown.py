@@ -43,32 +43,32 @@ def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> l
     line = line_of(node)
     match node.type:
         case "paragraph":
-            return _text_content(source, node, "text", depth, line)
+            return _parse_text_node(source, node, "text", depth, line)
         case "heading":
-            return _text_content(source, node, "heading", int(node.tag[1:]) - 1, line)
+            return _parse_text_node(source, node, "heading", int(node.tag[1:]) - 1, line)
         case "bullet_list" | "ordered_list":
-            return _list_content(source, node, depth)
+            return _parse_list(source, node, depth)
         case "blockquote":
             return [
-                _quote_block(item) if isinstance(item, Block) else item
+                _as_block_quote(item) if isinstance(item, Block) else item
                 for inner in node.children
                 for item in parse_content(source, inner)
             ]
         case "table":
-            return [_table_block(source, node)]
+            return [_parse_table(source, node)]
         case "fence" | "code_block":
-            return [_code_block(source, node, depth)]
+            return [_parse_code_block(source, node, depth)]
         case "footnote_reference":
-            return _footnote_content(source, node)
+            return _parse_footnotes(source, node)
         case "html_block":
-            return _html_content(source, node.content, line, depth)
+            return _parse_html_block(source, node.content, line, depth)
         case "hr":
             source.warn(
                 line, "a slide cannot end inside a list or a quotation; this line is ignored"
             )
             return []
         case _:
-            source.warn(line, f"unsupported Markdown is ignored: {_quote_node(node)}")
+            source.warn(line, f"unsupported Markdown is ignored: {_quote_node_for_error(node)}")
             return []
 
 
@@ -77,7 +77,7 @@ def line_of(node: SyntaxTreeNode) -> int:
     return node.map[0] + 1 if node.map else 1
 
 
-def language(node: SyntaxTreeNode) -> str:
+def code_block_language(node: SyntaxTreeNode) -> str:
     """Return the language name of a fenced code block, without the attributes that follow it."""
     return split_info(node.info)[0]
 
@@ -93,14 +93,14 @@ def plain_text(lines: tuple[tuple[Run, ...], ...]) -> str:
     return " ".join("".join(text for text, _ in runs) for runs in lines)
 
 
-def _text_content(
+def _parse_text_node(
     source: DeckSource, node: SyntaxTreeNode, kind: BlockKind, depth: int, line: int
 ) -> list[Content]:
     text = InlineText(source, node, line)
     return [Block(kind, text.lines, depth=depth, line=line, links=text.links), *text.comments]
 
 
-def _html_content(source: DeckSource, html: str, line: int, depth: int) -> list[Content]:
+def _parse_html_block(source: DeckSource, html: str, line: int, depth: int) -> list[Content]:
     """Split an HTML block into its leading comments and the text between its tags."""
     content: list[Content] = []
     while html.lstrip().startswith("<!--"):
@@ -110,12 +110,12 @@ def _html_content(source: DeckSource, html: str, line: int, depth: int) -> list[
     if re.match(r"\s*<(style|script)\b", html, re.IGNORECASE):
         source.warn(line, f"HTML is not supported; {quote(html.split()[0])} is ignored")
     elif html.strip():
-        text = _text_content(source, _parse_inline(html, line), "text", depth, line)
+        text = _parse_text_node(source, _parse_inline(html, line), "text", depth, line)
         content += [item for item in text if isinstance(item, RawHtml) or item.lines]
     return content
 
 
-def _list_content(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Content]:
+def _parse_list(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Content]:
     ordered = node.type == "ordered_list"
     first = int(node.attrs.get("start", 1)) if ordered else 0
     kind: BlockKind = "number" if ordered else "item"
@@ -135,7 +135,7 @@ def _list_content(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[
     return content
 
 
-def _quote_block(block: Block) -> Block:
+def _as_block_quote(block: Block) -> Block:
     """Convert a block to a block quote.
 
     If the block starts with an alert marker such as `[!tip]`, the marker is replaced with a label.
@@ -147,7 +147,7 @@ def _quote_block(block: Block) -> Block:
     return Block("quote", lines, rows=block.rows, line=block.line, links=block.links)
 
 
-def _footnote_content(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
+def _parse_footnotes(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
     inner = [item for child in node.children for item in parse_content(source, child)]
     blocks = [item for item in inner if isinstance(item, Block)]
     first, *rest = [runs for block in blocks for runs in block.lines] or [()]
@@ -159,7 +159,7 @@ def _footnote_content(source: DeckSource, node: SyntaxTreeNode) -> list[Content]
     return [footnote, *(item for item in inner if isinstance(item, RawHtml))]
 
 
-def _table_block(source: DeckSource, node: SyntaxTreeNode) -> Block:
+def _parse_table(source: DeckSource, node: SyntaxTreeNode) -> Block:
     rows = [row for part in node.children for row in part.children]
     texts = [[InlineText(source, cell, line_of(row)) for cell in row.children] for row in rows]
     return Block(
@@ -179,8 +179,8 @@ def join_lines(lines: tuple[tuple[Run, ...], ...]) -> tuple[Run, ...]:
     return tuple(run for runs in lines for run in (space, *runs))[1:]
 
 
-def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
-    block_language = language(node) if node.type == "fence" else ""
+def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
+    block_language = code_block_language(node) if node.type == "fence" else ""
     if block_language in CONTROL_LANGUAGES:
         raise source.error(
             line_of(node), f"a {block_language} block must be outside of lists and quotations"
@@ -192,11 +192,11 @@ def _code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> Block:
     return apply_attributes(source, block, node.info if node.type == "fence" else "")
 
 
-def _quote_node(node: SyntaxTreeNode) -> str:
+def _quote_node_for_error(node: SyntaxTreeNode) -> str:
     return quote(node.content or node.type.replace("_", " "))
 
 
-class _CountedTokens(list[Token]):
+class _BoundedTokenList(list[Token]):
     """A token list that stops the Markdown parser when the deck exceeds its size limit. The limit
     is needed because a short table can have very many cells.
     """
@@ -206,23 +206,23 @@ class _CountedTokens(list[Token]):
         self._budget = budget
 
     def append(self, token: Token) -> None:
-        self._budget.spend("elements", 1)
+        self._budget.count_usage("elements", 1)
         super().append(token)
 
 
-def _check_paragraphs(tokens: list[Token], budget: DeckBudget) -> None:
+def _check_paragraph_limits(tokens: list[Token], budget: DeckBudget) -> None:
     """Reject text that would take the inline parser too long to process."""
     for token in tokens:
         line = token.map[0] + 1 if token.map else 1
         if token.type == "html_block" and not _is_one_comment(token.content):
-            budget.spend("markup", len(_MARKUP.findall(token.content)), line)
+            budget.count_usage("markup", len(_MARKUP.findall(token.content)), line)
         if token.type != "inline":
             continue
         if len(token.content) > PARAGRAPH_CHARS_MAX:
             raise DeckLimitError(
                 f"a paragraph can have at most {PARAGRAPH_CHARS_MAX:,} characters; split it", line
             )
-        budget.spend("markup", len(_MARKUP.findall(token.content)), line)
+        budget.count_usage("markup", len(_MARKUP.findall(token.content)), line)
 
 
 def _is_one_comment(html: str) -> bool:
@@ -240,8 +240,8 @@ def _check_nesting(tokens: list[Token], line: int = 1) -> None:
 def parse(text: str, budget: DeckBudget | None = None) -> SyntaxTreeNode:
     """Parse one file of a deck. Raises `DeckLimitError`."""
     used = budget or DeckBudget()
-    used.spend("characters", len(text))
-    used.spend("lines", text.count("\n"))
+    used.count_usage("characters", len(text))
+    used.count_usage("lines", text.count("\n"))
     tokens = _create_parser(used).parse(_indent_list_comments(text))
     _check_nesting(tokens)
     return SyntaxTreeNode(tokens)
@@ -259,10 +259,10 @@ def _parse_inline(text: str, line: int) -> SyntaxTreeNode:
 
 def _create_parser(budget: DeckBudget) -> MarkdownIt:
     def count_tokens(state: StateCore) -> None:
-        state.tokens = _CountedTokens(budget)
+        state.tokens = _BoundedTokenList(budget)
 
     def check_paragraphs(state: StateCore) -> None:
-        _check_paragraphs(state.tokens, budget)
+        _check_paragraph_limits(state.tokens, budget)
 
     markdown = MarkdownIt("commonmark").enable(["table", "strikethrough"]).use(front_matter_plugin)
     markdown.use(footnote_plugin, inline=False, move_to_end=False)

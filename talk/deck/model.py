@@ -11,7 +11,7 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
-from talk.deck.limits import replace_controls
+from talk.deck.limits import replace_control_chars
 
 Relation = Literal[">", ">=", "<=", "<", "="]
 ALL: Final = -1.0
@@ -174,7 +174,7 @@ class Act(Struct, frozen=True, tag="act"):
     line: int = 0
 
     @property
-    def words(self) -> str:
+    def command_text(self) -> str:
         """The action in deck syntax, such as `kill n4`."""
         return " ".join((self.verb, *self.args))
 
@@ -406,6 +406,6 @@ class DeckError(Exception):
     """An error in a deck, formatted as `path:line: message`."""
 
     def __init__(self, path: str, line: int, message: str) -> None:
-        message = replace_controls(message)
-        super().__init__(f"{replace_controls(path)}:{line}: {message}")
+        message = replace_control_chars(message)
+        super().__init__(f"{replace_control_chars(path)}:{line}: {message}")
         self.path, self.line, self.sentence = path, line, message

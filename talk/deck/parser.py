@@ -34,11 +34,11 @@ from talk.deck.grammar.conditions import Measures
 from talk.deck.grammar.cue_block import BlockContext
 from talk.deck.grammar.tokens import US, DeckSource, quote
 from talk.deck.inline import RawHtml
-from talk.deck.limits import DeckBudget, DeckLimitError, replace_controls
+from talk.deck.limits import DeckBudget, DeckLimitError, replace_control_chars
 from talk.deck.markdown import (
     CONTROL_LANGUAGES,
     FILE,
-    language,
+    code_block_language,
     line_of,
     parse,
     parse_content,
@@ -46,7 +46,7 @@ from talk.deck.markdown import (
     styled_lines,
 )
 from talk.deck.model import Block, Deck, DeckError, Say, Slide, diagrams_of
-from talk.deck.slide_draft import DeckState, SlideDraft
+from talk.deck.slide_draft import DeckParseState, SlideDraft
 from talk.deck.vocabulary import Verb
 
 FILE_KEYS: Final = ("path", "language", "cut", "start_line", "end_line")
@@ -72,35 +72,39 @@ def read_deck(
     path: str,
     *,
     measures: Measures | None = None,
-    pairs: frozenset[str] | None = None,
+    experiment_names: frozenset[str] | None = None,
     load: Load | None = None,
     extra_verbs: Mapping[str, Verb] | None = None,
 ) -> Deck:
     """Parse the text of a deck. Raise `DeckError` if the input is invalid.
 
-    `measures` contains the valid measures, and `pairs` contains the valid experiment names. Pass
+    `measures` contains the valid measures, and `experiment_names` contains the valid experiment names. Pass
     None for either to accept any name. `load` is the function that reads included files. If it is
     None, the deck can't include files. `extra_verbs` defines additional actions for cues.
     """
-    context = BlockContext(DeckSource(path), measures, pairs, extra_verbs=extra_verbs or {})
+    context = BlockContext(
+        DeckSource(path), measures, experiment_names, extra_verbs=extra_verbs or {}
+    )
     reader = _Reader(context, load)
     reader.read(text, path)
-    return reader.deck(path)
+    return reader.build_deck(path)
 
 
 def open_deck(
-    path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
+    path: str, *, measures: Measures | None = None, experiment_names: frozenset[str] | None = None
 ) -> Deck:
     """Read and parse a deck file and the files that it includes. Raise `DeckError` on failure."""
     try:
         text = read_deck_text(path)
     except (OSError, UnicodeError, ValueError) as error:
         raise DeckError(path, 1, _describe_read_error(error)) from None
-    return read_deck(text, path, measures=measures, pairs=pairs, load=read_deck_text)
+    return read_deck(
+        text, path, measures=measures, experiment_names=experiment_names, load=read_deck_text
+    )
 
 
 def find_deck_errors(
-    path: str, *, measures: Measures | None = None, pairs: frozenset[str] | None = None
+    path: str, *, measures: Measures | None = None, experiment_names: frozenset[str] | None = None
 ) -> list[DeckError]:
     """Parse a deck file and the files that it includes, and return the errors instead of raising
     them.
@@ -108,10 +112,12 @@ def find_deck_errors(
     The list contains all errors that a single pass can find, sorted by file and line.
     """
     errors: list[DeckError] = []
-    reader = _Reader(BlockContext(DeckSource(path), measures, pairs, errors), read_deck_text)
+    reader = _Reader(
+        BlockContext(DeckSource(path), measures, experiment_names, errors), read_deck_text
+    )
     try:
         reader.read(read_deck_text(path), path)
-        reader.deck(path)
+        reader.build_deck(path)
     except (OSError, UnicodeError, ValueError) as error:
         errors.append(DeckError(path, 1, _describe_read_error(error)))
     except DeckError as error:
@@ -155,7 +161,7 @@ class _Reader:
         self._front: dict[str, DeckSetting] = {}
         self._slides: list[Slide] = []
         self._draft = SlideDraft(context, 1)
-        self._deck_state = DeckState()
+        self._deck_state = DeckParseState()
         self._include_stack: list[str] = []
         self._included = 0
         self._files: list[str] = []
@@ -186,15 +192,15 @@ class _Reader:
                 self._parse_node(node)
         self._include_stack.pop()
 
-    def _include(self, value: str, line: int) -> None:
+    def _include_file(self, include_path: str, line: int) -> None:
         outer = self._context
-        path = os.path.normpath(os.path.join(os.path.dirname(outer.source.path), value))
+        path = os.path.normpath(os.path.join(os.path.dirname(outer.source.path), include_path))
         self._included += 1
         if path in self._include_stack:
-            raise outer.source.error(line, f"{quote(value)} includes itself")
+            raise outer.source.error(line, f"{quote(include_path)} includes itself")
         if self._included > INCLUDES_MAX:
             raise outer.source.error(line, f"a deck can include at most {INCLUDES_MAX} files")
-        text = self._load_include(path, value, line)
+        text = self._load_include(path, include_path, line)
         self._context = replace(outer, source=DeckSource(path, outer.source.warnings))
         self._draft.context = self._context
         self._read_file(text, path)
@@ -217,9 +223,9 @@ class _Reader:
 
     def _parse_node(self, node: SyntaxTreeNode) -> None:
         source, line = self._context.source, line_of(node)
-        is_file_block = node.type == "fence" and language(node) == FILE
+        is_file_block = node.type == "fence" and code_block_language(node) == FILE
         if is_file_block or node.type == "front_matter":
-            self._count_yaml(node.content, line)
+            self._count_yaml_toward_limit(node.content, line)
         match node.type:
             case "front_matter":
                 self._parse_front_matter(node, line)
@@ -232,7 +238,7 @@ class _Reader:
             case "heading" if node.markup in ("=", "-"):
                 self._draft.begin(line)
                 self._add_title(plain_text(styled_lines(source, node)), line, node.markup)
-            case "fence" if language(node) in CONTROL_LANGUAGES:
+            case "fence" if code_block_language(node) in CONTROL_LANGUAGES:
                 self._draft.begin(line)
                 self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
@@ -243,8 +249,8 @@ class _Reader:
                 self._draft.begin(line)
                 self._add_content(node)
 
-    def _count_yaml(self, text: str, line: int) -> None:
-        self._budget.spend("yaml", len(re.findall(r"[][{},:?]|-\s", text)), line)
+    def _count_yaml_toward_limit(self, text: str, line: int) -> None:
+        self._budget.count_usage("yaml", len(re.findall(r"[][{},:?]|-\s", text)), line)
 
     def _add_content(self, node: SyntaxTreeNode) -> None:
         """Add the blocks of a Markdown node to the slide, and process any comments between the
@@ -261,7 +267,7 @@ class _Reader:
                     self._read_comment(item)
 
     def _read_comment(self, comment: RawHtml) -> None:
-        self._count_yaml(comment.text, comment.line)
+        self._count_yaml_toward_limit(comment.text, comment.line)
         context = self._context
         for item in parse_comment(context.source, *comment, context.collect_errors):
             with context.collect_errors():
@@ -282,19 +288,19 @@ class _Reader:
         error_line = settings.get("cut", path_setting).line
         names = settings["cut"].value if "cut" in settings else ""
         searches = 1 if isinstance(names, str) else max(1, len(names))
-        self._budget.spend("source", searches * _SOURCE_CHARS_MIN, line)
+        self._budget.count_usage("source", searches * _SOURCE_CHARS_MIN, line)
         text = self._load_include(path, value, path_setting.line)
-        self._budget.spend("source", searches * max(0, len(text) - _SOURCE_CHARS_MIN), line)
+        self._budget.count_usage("source", searches * max(0, len(text) - _SOURCE_CHARS_MIN), line)
         try:
-            parts = _select_lines(text, settings)
+            parts = _select_excerpt_lines(text, settings)
         except ExcerptError as error:
             raise source.error(error_line, f"{value} {error}") from None
-        self._budget.spend("lines", len(parts), line)
-        self._budget.spend("characters", sum(map(len, parts)), line)
+        self._budget.count_usage("lines", len(parts), line)
+        self._budget.count_usage("characters", sum(map(len, parts)), line)
         extension = os.path.splitext(path)[1].removeprefix(".")
         return Block(
             "code",
-            tuple(((replace_controls(row), "code"),) for row in parts),
+            tuple(((replace_control_chars(row), "code"),) for row in parts),
             language=settings["language"].text if "language" in settings else extension,
             line=line,
             file=path,
@@ -306,14 +312,14 @@ class _Reader:
             self._end_slide(line)
             self._draft.begin(line)
         try:
-            self._draft.title(text, line, underline)
+            self._draft.add_title(text, line, underline)
         except DeckError as error:
             # Recover by assuming that the author forgot to end the previous slide.
             with self._context.collect_errors():
                 raise error
             self._end_slide(line)
             self._draft.begin(line)
-            self._draft.title(text, line, underline)
+            self._draft.add_title(text, line, underline)
 
     def _parse_front_matter(self, node: SyntaxTreeNode, line: int) -> None:
         source = self._context.source
@@ -323,7 +329,7 @@ class _Reader:
             self._front[setting.key] = setting
 
     def _parse_control_block(self, node: SyntaxTreeNode, line: int) -> None:
-        source, name = self._context.source, language(node)
+        source, name = self._context.source, code_block_language(node)
         if node.info.strip() != name:
             raise source.error(
                 line, f"unexpected text after ```{name}; put all parameters inside the block"
@@ -336,7 +342,7 @@ class _Reader:
             case "live":
                 self._draft.live(lines, line)
             case "cue":
-                self._draft.cue(lines, line)
+                self._draft.add_cue(lines, line)
             case _:
                 self._draft.add_claims(lines, line)
 
@@ -351,9 +357,9 @@ class _Reader:
                         raise source.error(
                             item.line, "`include` takes one file, as in <!-- include: more.md -->"
                         )
-                    self._include(item.value, item.line)
+                    self._include_file(item.value, item.line)
                 case _:
-                    self._draft.command(item)
+                    self._draft.apply_command(item)
         elif item.key in DECK_SETTINGS:
             if self._slides or self._draft.has_content:
                 raise source.error(
@@ -361,7 +367,7 @@ class _Reader:
                 )
             self._settings[item.key] = item
         else:
-            self._draft.setting(item)
+            self._draft.add_setting(item)
 
     # --- assembling slides and the deck ------------------------------------------------------------
 
@@ -375,29 +381,29 @@ class _Reader:
             if already_reported:
                 return
             raise self._context.source.error(line, f"a deck can have at most {SLIDES_MAX} slides")
-        number = len(self._slides) + 1 + self._has_intro
+        number = len(self._slides) + 1 + self._title_slide_count
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
         with self._context.collect_errors():
-            slide = draft.slide(number, self._deck_state)
+            slide = draft.build_slide(number, self._deck_state)
             self._slides.append(slide)
             try:
-                self._budget.spend("layout", _layout_cost(slide))
+                self._budget.count_usage("layout", _estimate_layout_cost(slide))
             except DeckLimitError as error:
                 raise self._context.source.error(slide.line, str(error)) from None
 
     @property
-    def _has_intro(self) -> int:
+    def _title_slide_count(self) -> int:
         """The number of automatically generated title slides, which is 0 or 1.
 
         As in presenterm, a title slide is generated if the front matter contains metadata.
         """
         return int(any(key not in ("options", "theme") for key in self._front))
 
-    def deck(self, path: str) -> Deck:
+    def build_deck(self, path: str) -> Deck:
         source = self._context.source
         if self._draft.begun:
             self._end_slide(self._draft.line)
-        if not self._slides and not self._has_intro and not self._context.error_count:
+        if not self._slides and not self._title_slide_count and not self._context.error_count:
             raise source.error(1, "the deck is empty; add at least one slide")
         seconds, fallback = 0.0, ""
         duration = self._settings.get("duration")
@@ -405,7 +411,7 @@ class _Reader:
             seconds = _parse_seconds(source, duration)
         if "fallback" in self._settings:
             fallback = self._settings["fallback"].text
-        intro = (self._title_slide(),) if self._has_intro else ()
+        intro = (self._build_title_slide(),) if self._title_slide_count else ()
         front = {key: self._front[key].text for key in self._front if key != "options"}
         title = front.get("title", "") or next((s.title for s in self._slides if s.title), "")
         author = front.get("author", "") or front.get("authors", "")
@@ -421,7 +427,7 @@ class _Reader:
             tuple(dict.fromkeys(self._files)),
         )
 
-    def _title_slide(self) -> Slide:
+    def _build_title_slide(self) -> Slide:
         source = self._context.source
         front = {key: self._front[key].text for key in self._front if key != "options"}
         below = (
@@ -443,7 +449,7 @@ class _Reader:
         )
 
 
-def _layout_cost(slide: Slide) -> int:
+def _estimate_layout_cost(slide: Slide) -> int:
     """Estimate the work needed to check that a slide fits the screen. That check renders the slide
     once for each combination of diagram and caption.
     """
@@ -456,7 +462,7 @@ def _layout_cost(slide: Slide) -> int:
     return max(1, len(diagrams_of(slide))) * max(1, captions) * (_FRAME_CHARS + size)
 
 
-def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, ...]:
+def _select_excerpt_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, ...]:
     """Return the lines that a `file` block selects. Raise `ExcerptError` if the selection is invalid."""
     if "cut" in settings:
         value = settings["cut"].value
@@ -474,4 +480,4 @@ def _select_lines(text: str, settings: Mapping[str, DeckSetting]) -> tuple[str, 
 
 def _parse_seconds(source: DeckSource, setting: DeckSetting) -> float:
     text = setting.text
-    return source.duration(text, setting.line, setting.key) / US["s"]
+    return source.parse_duration_us(text, setting.line, setting.key) / US["s"]

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from talk.deck.comments import DeckCommand, DeckSetting
 from talk.deck.grammar.claim_block import parse_claim
-from talk.deck.grammar.conditions import node_number, room_number
+from talk.deck.grammar.conditions import node_number, parse_room_number
 from talk.deck.grammar.cue_block import END, NODES_MAX, ROOMS_MAX, BlockContext, parse_cue
 from talk.deck.grammar.live_block import parse_live
 from talk.deck.grammar.tokens import US, DeckSource, quote, suggest_keyword
@@ -40,7 +40,7 @@ Lines = list[tuple[int, str]]
 """The lines of a block, as (line number, text) pairs."""
 
 
-class DeckState:
+class DeckParseState:
     """The parser state that carries over from one slide to the next: the required cluster, the
     nodes that were added to it, and its rooms.
     """
@@ -66,7 +66,7 @@ class SlideDraft:
         self.begun = False
         """Whether the slide has any content, including commands."""
         self.has_content = False
-        """Whether the slide has text or a `live`, `cue` or `claim` block."""
+        """Whether the slide has text or a `live`, `add_cue` or `claim` block."""
         self._titles: list[str] = []
         self._blocks: list[Block] = []
         self._footnotes: list[Block] = []
@@ -101,7 +101,7 @@ class SlideDraft:
         if not self.begun:
             self.begun, self.line, self.path = True, line, self._source.path
 
-    def _mark_content(self, line: int) -> None:
+    def _record_content_location(self, line: int) -> None:
         """Record the file and line of the slide's first visible content as the slide's source
         location. Later calls have no effect.
         """
@@ -110,10 +110,10 @@ class SlideDraft:
 
     # --- text --------------------------------------------------------------------------------------
 
-    def title(self, text: str, line: int, underline: str) -> None:
+    def add_title(self, text: str, line: int, underline: str) -> None:
         """Add a title or subtitle. `underline` is the character below the heading, `=` or `-`."""
         if self.accepts_title:
-            self._mark_content(line)
+            self._record_content_location(line)
             self._titles.append(text)
             return
         advice = "end the previous slide with <!-- end_slide -->"
@@ -135,7 +135,7 @@ class SlideDraft:
         return not (self._blocks or self._lives or self._cues or len(self._titles) > 1)
 
     def add_blocks(self, blocks: list[Block], line: int) -> None:
-        self._mark_content(line)
+        self._record_content_location(line)
         self._footnotes += [replace(block, step=self._step) for block in blocks if block.footnote]
         blocks = [block for block in blocks if not block.footnote]
         if not blocks:
@@ -155,7 +155,7 @@ class SlideDraft:
             self._step = self._blocks[-1].last_step
         self._pause_pending = items
 
-    def command(self, item: DeckCommand) -> None:
+    def apply_command(self, item: DeckCommand) -> None:
         value = item.value if isinstance(item.value, str) else ""
         match item.name:
             case "pause":
@@ -213,7 +213,7 @@ class SlideDraft:
             return False
         raise self._source.error(line, f"{label} must be true or false, not {quote(text)}")
 
-    def setting(self, item: DeckSetting) -> None:
+    def add_setting(self, item: DeckSetting) -> None:
         """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
         if item.key in self._settings:
             raise self._source.error(item.line, f"{item.key} is set twice on this slide")
@@ -222,7 +222,7 @@ class SlideDraft:
     # --- live, cue and claim blocks ----------------------------------------------------------------
 
     def live(self, lines: Lines, line: int) -> None:
-        self._mark_content(line)
+        self._record_content_location(line)
         source = self._source
         entries = [
             (line_number, words)
@@ -238,8 +238,8 @@ class SlideDraft:
             )
         self._lives.append(parse_live(source, entries[0][1], entries[0][0], self.context.pairs))
 
-    def cue(self, lines: Lines, line: int) -> None:
-        self._mark_content(line)
+    def add_cue(self, lines: Lines, line: int) -> None:
+        self._record_content_location(line)
         errors_before = self.context.error_count
         try:
             parsed = parse_cue(self.context, lines, line)
@@ -263,7 +263,7 @@ class SlideDraft:
         self._cues.append(parsed.cue)
 
     def add_claims(self, lines: Lines, line: int) -> None:
-        self._mark_content(line)
+        self._record_content_location(line)
         errors_before, claims = self.context.error_count, list[DeckClaim]()
         for line_number, text in lines:
             with self.context.collect_errors():
@@ -277,13 +277,13 @@ class SlideDraft:
 
     # --- validation --------------------------------------------------------------------------------
 
-    def slide(self, number: int, deck_state: DeckState) -> Slide:
+    def build_slide(self, number: int, deck_state: DeckParseState) -> Slide:
         """Return the finished slide. Raise `DeckError` if its parts are inconsistent."""
         if self._has_invalid_cue:
             deck_state.need = self._need or UNKNOWN
         else:
             self._check_cue_names()
-            self._check_names(deck_state)
+            self._check_node_and_room_names(deck_state)
         titles = (*self._titles, "", "")
         settings = self._settings
         plan = settings.get("plan")
@@ -291,7 +291,7 @@ class SlideDraft:
             number,
             titles[0],
             titles[1],
-            (*self._blocks, *self._timed_footnotes()),
+            (*self._blocks, *self._footnotes_with_reveal_steps()),
             self._step,
             tuple(self._lives),
             tuple(self._cues),
@@ -302,7 +302,7 @@ class SlideDraft:
             self._integer_setting("question", QUESTIONS_MAX),
             "appendix" in settings and self._boolean_setting(settings["appendix"]),
             "jump_to_middle" in self._flags,
-            self._start_source.duration(str(plan.value), plan.line, "plan") / US["s"]
+            self._start_source.parse_duration_us(str(plan.value), plan.line, "plan") / US["s"]
             if plan
             else 0.0,
             "skip_slide" in self._flags,
@@ -312,7 +312,7 @@ class SlideDraft:
             str(settings["part"].value) if "part" in settings else "",
         )
 
-    def _timed_footnotes(self) -> list[Block]:
+    def _footnotes_with_reveal_steps(self) -> list[Block]:
         """Return the footnotes, each set to appear together with the first reference to it."""
         steps = {
             run: block.step
@@ -350,7 +350,7 @@ class SlideDraft:
                         f"this slide has no cue named {quote(slide_claim.alias)}; {hint}",
                     )
 
-    def _check_names(self, state: DeckState) -> None:
+    def _check_node_and_room_names(self, state: DeckParseState) -> None:
         """Raise `DeckError` if a cue or claim refers to a node or room that can't exist on this
         slide.
         """
@@ -370,7 +370,7 @@ class SlideDraft:
             for arg in act.args
             for name in arg.split(",")
         ]
-        for condition, line in self._conditions():
+        for condition, line in self._conditions_with_lines():
             references += [(name, line) for name in condition.args if not condition.beam]
         for name, line in dict.fromkeys(references):
             with self.context.collect_errors():
@@ -378,12 +378,12 @@ class SlideDraft:
                     raise self._start_source.error(
                         line, f"unknown node {name}; this slide has n1 to n{nodes}"
                     )
-                if name not in state.filled and room_number(name) > state.need.rooms:
+                if name not in state.filled and parse_room_number(name) > state.need.rooms:
                     raise self._start_source.error(
                         line, f"unknown room {name}; this slide has {state.need.rooms} rooms"
                     )
 
-    def _conditions(self) -> list[tuple[Predicate, int]]:
+    def _conditions_with_lines(self) -> list[tuple[Predicate, int]]:
         conditions = [
             (slide_claim.predicate, slide_claim.line)
             for slide_claim in self._claims

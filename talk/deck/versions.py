@@ -9,7 +9,7 @@ from msgspec import Struct
 from talk.deck.model import Deck, Slide, line_text
 
 
-def matching_slide(old: Deck, slide_index: int, new: Deck) -> int:
+def matching_slide_index(old: Deck, slide_index: int, new: Deck) -> int:
     """Return the index in the deck `new` of the slide at index `slide_index` in the deck `old`.
 
     Slides are matched by title. If the slide was renamed or deleted, return the index of the slide
@@ -24,10 +24,10 @@ def matching_slide(old: Deck, slide_index: int, new: Deck) -> int:
     return min(new_start + slide_index - start, max(new_start, new_end - 1), len(after) - 1)
 
 
-def has_same_demo(old: Slide, new: Slide) -> bool:
+def has_same_live_content(old: Slide, new: Slide) -> bool:
     """Return whether two slides have the same diagrams, cues, claims and cluster requirement."""
     first, second = (
-        _without_lines((slide.diagrams, slide.cues, slide.claims, slide.need))
+        _without_line_numbers((slide.diagrams, slide.cues, slide.claims, slide.need))
         for slide in (old, new)
     )
     return first == second
@@ -39,9 +39,9 @@ def _identity(slide: Slide) -> str:
     return slide.title or next(lines, "")
 
 
-def _without_lines(value: object) -> object:
+def _without_line_numbers(value: object) -> object:
     """Return a comparable copy of a value without its source line numbers."""
     if isinstance(value, Struct):
         names = (name for name in value.__struct_fields__ if name != "line")
-        return (type(value), [_without_lines(getattr(value, name)) for name in names])
-    return [*map(_without_lines, value)] if isinstance(value, tuple) else value
+        return (type(value), [_without_line_numbers(getattr(value, name)) for name in names])
+    return [*map(_without_line_numbers, value)] if isinstance(value, tuple) else value

@@ -10,7 +10,7 @@ from typing import Final
 
 from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Run, Slide, Style, line_text
-from talk.pictures.code import highlighted
+from talk.pictures.code import highlight_syntax
 from tui.draw.themes import SYNTAX
 
 _TAGS: Final[dict[Style, str]] = {
@@ -60,7 +60,7 @@ def notes_html(notes: str) -> str:
 
 def _note_html(text: str) -> str:
     return "".join(
-        f"<code>{escape(part)}</code>" if index % 2 else _link_urls(part)
+        f"<code>{escape(part)}</code>" if index % 2 else _linkify_urls(part)
         for index, part in enumerate(re.split(r"`([^`]+)`", text))
     )
 
@@ -148,11 +148,11 @@ def _runs_html(runs: Iterable[Run], links: Iterator[str], slide_number: int) -> 
     for text, style in runs:
         if style == "link":
             url = next(links, "")
-            html = _anchor(url, text) if _SAFE_TARGET.fullmatch(url) else escape(text)
+            html = _link_html(url, text) if _SAFE_TARGET.fullmatch(url) else escape(text)
         elif style == "note":
             html = f'<a href="#{_footnote_id(slide_number, text)}">{escape(text)}</a>'
         else:
-            html = _link_urls(text)
+            html = _linkify_urls(text)
         parts.append(f"<{_TAGS[style]}>{html}</{_TAGS[style]}>" if style in _TAGS else html)
     return "".join(parts)
 
@@ -161,14 +161,14 @@ def _footnote_id(slide_number: int, mark: str) -> str:
     return escape(f"note-{slide_number}-{mark.strip('[]')}")
 
 
-def _anchor(url: str, text: str) -> str:
+def _link_html(url: str, text: str) -> str:
     css_class = ' class="url"' if text == url else ""
     return f'<a href="{escape(url)}"{css_class}>{escape(text)}</a>'
 
 
-def _link_urls(text: str) -> str:
+def _linkify_urls(text: str) -> str:
     parts = enumerate(_URL.split(text))
-    return "".join(_anchor(part, part) if index % 2 else escape(part) for index, part in parts)
+    return "".join(_link_html(part, part) if index % 2 else escape(part) for index, part in parts)
 
 
 def _table_html(block: Block, slide_number: int) -> str:
@@ -206,7 +206,7 @@ def _code_html(block: Block) -> str:
         marked = set()
     lines: list[str] = []
     for number, spans in enumerate(
-        highlighted(tuple(map(line_text, block.lines)), block.language), 1
+        highlight_syntax(tuple(map(line_text, block.lines)), block.language), 1
     ):
         html = "".join(_token_html(text, role) for text, role in spans)
         lines.append(f'<span class="line{" marked" * (number in marked)}">{html}\n</span>')

@@ -17,24 +17,24 @@ from textual.binding import Binding, BindingType
 
 from cluster.values.members import NodeId
 from talk.learn.backends import LessonBackend, LiveLessonBackend
-from talk.learn.controls import Control, control_for
+from talk.learn.controls import UserControl, control_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.menu import LESSON_TARGET, paint_menu
 from talk.learn.progress import CompletedLessons
-from talk.learn.reader import CHOOSE_FIRST, ReaderActions
+from talk.learn.reader import CHOOSE_FIRST, LessonUserActions
 from talk.learn.screen import (
     FooterKey,
-    Picture,
-    dimmed,
+    StepDiagram,
+    dim_frame,
+    displayed_diagram,
     looped_playback,
-    paint_keys,
     paint_lesson,
+    paint_lesson_footer,
     paint_return_hint,
-    shown_view,
 )
 from talk.learn.session import FactForwarder, LessonSession
 from talk.pictures.animations import AnimationPlayer
-from tui.app import ignore_suspend, leave_on_signal
+from tui.app import ignore_ctrl_z, leave_on_signal
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import SMALLEST, SWITCH, MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
@@ -47,7 +47,7 @@ from tui.draw.themes import AppearanceOptions
 from tui.names import TAB_DIGITS, Action
 from tui.recording.timeline import is_drawable
 from tui.scene import Scene
-from tui.screens.chrome.prompt import paint_typing
+from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.overview import screen as home
 from tui.screens.sheets.start import paint_start
 from tui.view.model import ClusterView
@@ -94,21 +94,21 @@ class TutorialApp(MasterlessApp):
         completed: CompletedLessons,
         appearance: AppearanceOptions,
     ) -> None:
-        reader = ReaderActions(lambda: self.session)
+        reader = LessonUserActions(lambda: self.session)
 
-        async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
+        async def create_source(_take: FactSink) -> tuple[FactSource, FaultInjector]:
             return _LessonLoop(self), reader
 
         options = DashboardOptions("lesson", appearance=appearance, store=reader, tutorial=True)
         super().__init__(
-            begin,
+            create_source,
             options,
             now=lambda view: max(view.at, self.session.backend.now if self.session else 0),
         )
         self.lessons, self.completed = lessons, completed
         self.session: LessonSession | None = None
         self.in_menu = first is None
-        self.highlighted = self._first_unfinished() if first is None else lessons.index(first)
+        self.highlighted = self._first_unfinished_index() if first is None else lessons.index(first)
         self._requested = first
         """The lesson to start once the previous cluster has stopped."""
         self._new_backend = new_backend
@@ -117,11 +117,9 @@ class TutorialApp(MasterlessApp):
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
 
-    def _first_unfinished(self, start: int = 0) -> int:
+    def _first_unfinished_index(self, start: int = 0) -> int:
         indexes = [*range(start, len(self.lessons)), *range(start)]
-        unfinished = (
-            i for i in indexes if self.lessons[i].progress_name not in self.completed.names
-        )
+        unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
         return next(unfinished, start % len(self.lessons))
 
     # --- sessions --------------------------------------------------------------------------------
@@ -136,7 +134,7 @@ class TutorialApp(MasterlessApp):
                     await asyncio.sleep(IDLE_S)
                 else:
                     await self.session.pass_time()
-                    self._follow_state()
+                    self._sync_with_lesson_page()
         finally:
             await self._film.stop()
             if self.session is not None:
@@ -153,7 +151,7 @@ class TutorialApp(MasterlessApp):
         )
         self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
 
-    def _follow_state(self) -> None:
+    def _sync_with_lesson_page(self) -> None:
         """Update the dashboard to match the current lesson page.
 
         Select the node that the page is about, and track the stored key that the page is about.
@@ -168,25 +166,25 @@ class TutorialApp(MasterlessApp):
         if state.phase != "running":
             self._page = 0
         if state.is_complete:
-            self.completed.add(state.lesson.progress_name)
+            self.completed.add(state.lesson.progress_id)
         if state.phase == "ready" and state.current + 2 >= self._first_animation(state.lesson):
             self._film.begin(state.lesson.deck)
         if state.detour:
             return
-        node = control_for(state.step.action).node if state.is_open else ""
+        node = control_for_action(state.step.action).node if state.is_awaiting_user else ""
         self.state.selection = replace(
             self.state.selection, selected=NodeId(node) if node else None
         )
-        view = shown_view(state)
+        view = displayed_diagram(state)
         if (
             view is not None
             and view.options.get("key", self.keys.followed_key) != self.keys.followed_key
         ):
-            self.keys.follow_key(view.options["key"])
+            self.keys.track_key(view.options["key"])
 
     @staticmethod
     def _first_animation(lesson: Lesson) -> int:
-        kinds = [step.result_view.kind if step.result_view else "" for step in lesson.steps]
+        kinds = [step.result_diagram.kind if step.result_diagram else "" for step in lesson.steps]
         return kinds.index("overlay") if "overlay" in kinds else 0
 
     # --- keys ------------------------------------------------------------------------------------
@@ -216,7 +214,7 @@ class TutorialApp(MasterlessApp):
             super().do("home")
         elif not (self._shows_lesson() and self._handle_lesson_key(action)):
             super().do(action)
-        self._follow_state()
+        self._sync_with_lesson_page()
 
     def _has_sheet(self) -> bool:
         return self.state.selection.help or bool(self.state.selection.term) or self.pointer.marks
@@ -266,12 +264,12 @@ class TutorialApp(MasterlessApp):
         """
         assert self.session is not None
         state = self.session.state
-        has_question = state.is_open and bool(state.step.choices) and not state.detour
+        has_question = state.is_awaiting_user and bool(state.step.choices) and not state.detour
         if action in ("next_node", "previous_node") and has_question:
             self._page = self._pages - 1
             state.choose(1 if action == "next_node" else -1)
         elif action in ("node", "run"):
-            self._continue(self.session)
+            self._advance_lesson(self.session)
         elif action == "return" and self._page:
             self._page -= 1
         elif action == "return":
@@ -282,24 +280,24 @@ class TutorialApp(MasterlessApp):
             return False
         return True
 
-    def _continue(self, session: LessonSession) -> None:
+    def _advance_lesson(self, session: LessonSession) -> None:
         state = session.state
         self.feed.playback.press("live", self.feed.live_time())
         self.state.show_notice("")
-        control = control_for(state.step.action)
+        control = control_for_action(state.step.action)
         if self._page < self._pages - 1:
             self._page += 1
-        elif state.next == "choose":
+        elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
-        elif state.next == "act" and control.key_label != "enter":
-            self._help_with(control)
-        elif state.next == "finish":
-            self.highlighted = self._first_unfinished(self.lessons.index(state.lesson) + 1)
+        elif state.next_action == "act" and control.key_label != "enter":
+            self._help_with_control(control)
+        elif state.next_action == "finish":
+            self.highlighted = self._first_unfinished_index(self.lessons.index(state.lesson) + 1)
             self.in_menu = True
         else:
-            session.forward()
+            session.advance_lesson()
 
-    def _help_with(self, control: Control) -> None:
+    def _help_with_control(self, control: UserControl) -> None:
         """Help a user who pressed Enter instead of performing the step's action.
 
         Select the action's node, if it has one. Then fill in the command line, or show which key to
@@ -338,29 +336,31 @@ class TutorialApp(MasterlessApp):
         return self._lesson_frame(self.session, scene, width, height)
 
     def _lesson_frame(self, session: LessonSession, scene: Scene, width: int, height: int) -> Frame:
-        view, picture = shown_view(session.state), None
+        view, picture = displayed_diagram(session.state), None
         position_us = self._film.playback_us(view, monotonic(), frozen=False)
         if view is not None:
-            picture = Picture(view, session.copies, looped_playback(self._film.film, position_us))
+            picture = StepDiagram(
+                view, session.copies, looped_playback(self._film.film, position_us)
+            )
         frame, self._pages = paint_lesson(
-            scene, (width, height), session.state, picture, self._page, session.activity
+            scene, (width, height), session.state, picture, self._page, session.activity_text
         )
         self._page = min(self._page, self._pages - 1)
         if scene.typing is not None:
-            paint_typing(frame, scene.typing, scene)
+            paint_prompt_overlay(frame, scene.typing, scene)
         else:
             past: tuple[FooterKey, ...] = (("L", "back to live", "live"),) if scene.frozen else ()
-            paint_keys(frame, scene, (*past, *_LESSON_KEYS))
+            paint_lesson_footer(frame, scene, (*past, *_LESSON_KEYS))
         return frame
 
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
         has_cluster = is_drawable(scene.view)
-        frame = dimmed(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
+        frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
         number = self.lessons[self.highlighted].number
         prompt = f"{'Continue' if self._can_resume() else 'Start'} lesson {number}"
         area = Box(0, 0, width, height - 1)
         paint_menu(frame, area, self.lessons, self.highlighted, self.completed.names, prompt)
-        paint_keys(frame, scene, _MENU_KEYS)
+        paint_lesson_footer(frame, scene, _MENU_KEYS)
         return frame
 
 
@@ -380,7 +380,7 @@ async def run_lessons(
     try:
         status = await app.run_async()
     finally:
-        ignore_suspend()
+        ignore_ctrl_z()
     if app.failure is not None:
         raise app.failure
     return SWITCH if app.switching else status or app.return_code or 0

@@ -19,7 +19,7 @@ from talk.stage.live import LiveBackend
 from talk.stage.simulated import SimulatedBackend
 from tui.dashboard.key_inspector import read_replica
 from tui.sources.http_keys import HttpKeyStore
-from tui.sources.simulated_keys import as_copies, with_result
+from tui.sources.simulated_keys import build_key_replicas, with_result
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView, NodeView
@@ -48,9 +48,9 @@ class LessonBackend(TalkBackend, Protocol):
         ...
 
 
-async def _perform_key_action(backend: LessonBackend, act: Act) -> ActResult:
-    key, *value, node = act.args
-    kind = "put" if act.verb == "write" else "get"
+async def _perform_key_action(backend: LessonBackend, action: Act) -> ActResult:
+    key, *value, node = action.args
+    kind = "put" if action.verb == "write" else "get"
     operation = await backend.send(
         KeyOperation(kind, key, "".join(value), NodeId(node), backend.now)
     )
@@ -144,7 +144,7 @@ class SimulatedLessonBackend(SimulatedBackend):
             return ()
         names = tuple(map(NodeId, watched.faults.expected))
         stored = stored_versions(watched.world, ReplicaQuery(key.encode(), names))
-        return as_copies(names, stored, self.now)
+        return build_key_replicas(names, stored, self.now)
 
     def exited_nodes(self) -> frozenset[NodeId]:
         return frozenset()  # A simulated node has no process.

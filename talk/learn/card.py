@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
-from talk.learn.card_text import Paragraph, Section, card_prompt, card_sections
+from talk.learn.card_text import Paragraph, Section, card_sections, next_key_prompt
 from talk.learn.state import LessonState
 from tui.draw.frame import Button, Frame, StyledText, ink_at, ink_index
-from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
@@ -20,12 +20,12 @@ _ROOMY_ROWS: Final = 12
 """Rows from which a card has a blank line above and below its text."""
 
 
-class Line(NamedTuple):
+class CardLine(NamedTuple):
     text: StyledText
     selected: bool = False
 
 
-def wrap_paragraph(paragraph: Paragraph, width: int) -> list[Line]:
+def wrap_paragraph(paragraph: Paragraph, width: int) -> list[CardLine]:
     indent = text_width(paragraph.marker[0])
     words: list[StyledText] = []  # A word can have several styles, such as code before a comma.
     for text, role in paragraph.text:
@@ -46,16 +46,16 @@ def wrap_paragraph(paragraph: Paragraph, width: int) -> list[Line]:
             used = indent
         lines[-1] += word
         used += size
-    return [Line(line, paragraph.selected) for line in lines]
+    return [CardLine(line, paragraph.selected) for line in lines]
 
 
-def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[Line]]:
+def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[CardLine]]:
     """Split the sections of text into pages.
 
     If a page has enough room, its sections are separated by blank lines.
     """
     rows = max(1, rows)
-    pages: list[list[list[Line]]] = [[]]
+    pages: list[list[list[CardLine]]] = [[]]
     for section in sections:
         paragraphs = [wrap_paragraph(paragraph, width) for paragraph in section]
         lines = list(chain(*paragraphs))
@@ -66,26 +66,26 @@ def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[Li
             if sum(map(len, pages[-1])) + len(piece) > rows:
                 pages.append([[]])
             pages[-1][-1] += piece
-    return [_spaced([part for part in page if part], rows) for page in pages]
+    return [_join_with_spacing([part for part in page if part], rows) for page in pages]
 
 
-def _spaced(sections: list[list[Line]], rows: int) -> list[Line]:
+def _join_with_spacing(sections: list[list[CardLine]], rows: int) -> list[CardLine]:
     spare = rows - sum(map(len, sections))
-    lines: list[Line] = []
+    lines: list[CardLine] = []
     for index, section in enumerate(sections):
         if index and len(sections) - index <= spare:
-            lines.append(Line([]))
+            lines.append(CardLine([]))
         lines += section
     return lines
 
 
-def natural_height(state: LessonState, width: int) -> int:
+def full_card_height(state: LessonState, width: int) -> int:
     """Return the height that a lesson card of the given width needs to show all of its text."""
     return len(paginate(card_sections(state), width - 4, 1_000)[0]) + 6
 
 
 def paint_card(
-    frame: Frame, box: Box, state: LessonState, page: int, activity: str, typed: str = ""
+    frame: Frame, box: Box, state: LessonState, page: int, activity: str, typed_text: str = ""
 ) -> int:
     """Draw one page of the card, and return the number of pages."""
     card = Frame(box.width, box.height)
@@ -94,8 +94,8 @@ def paint_card(
     dots = "●" * (state.shown + 1) + "○" * (total - state.shown - 1)
     room = box.width - len(f"Lesson {lesson.number}") - text_width(state.step.title) - 12
     status = first_fitting([f"{dots} {position}", position], room) or f"{state.shown + 1}/{total}"
-    inner = paint_sheet_border(card, f"Lesson {lesson.number}", state.step.title, status)
-    cap, instruction = card_prompt(state, activity, typed)
+    inner = paint_popup_border(card, f"Lesson {lesson.number}", state.step.title, status)
+    cap, instruction = next_key_prompt(state, activity, typed_text)
     prompt_rows = len(wrap(instruction, max(1, inner.width - len(cap) - 3))) or 1
     roomy = inner.height >= _ROOMY_ROWS
     sections = card_sections(state)
@@ -105,26 +105,26 @@ def paint_card(
     top = area.y + (roomy and len(pages[page]) + 2 <= area.height)
     for y, line in enumerate(pages[page], start=top):
         _paint_line(card, area, y, line)
-    if page < len(pages) - 1 and state.next != "wait":
+    if page < len(pages) - 1 and state.next_action != "wait":
         cap, instruction = "enter", f"Read on (page {page + 1} of {len(pages)})."
     _paint_prompt(card, prompt, cap, instruction)
-    paste_sheet(frame, card, box)
-    if cap == "enter" and not typed:
+    paste_popup(frame, card, box)
+    if cap == "enter" and not typed_text:
         frame.hit(box.x + prompt.x, box.y + prompt.y, prompt.width, 1, Button("run"))
     return len(pages)
 
 
-def paint_sheet_border(sheet: Frame, badge: str, title: str, status: str) -> Box:
+def paint_popup_border(sheet: Frame, badge: str, title: str, status: str) -> Box:
     """Draw the border of a card or of the lesson list, and return the area for its content."""
     inner = paint_panel(sheet, Box(0, 0, sheet.width, sheet.height), "", border="accent")
     sheet.right(sheet.width - 2, 0, f" {status} ", "accent")
-    x = paint_chip(sheet, 2, 0, badge, "accent")
+    x = paint_badge(sheet, 2, 0, badge, "accent")
     room = sheet.width - x - text_width(status) - 6
     sheet.text(x, 0, f" {fit(title, room)} ", "title", bold=True)
     return inner
 
 
-def paste_sheet(frame: Frame, sheet: Frame, box: Box) -> None:
+def paste_popup(frame: Frame, sheet: Frame, box: Box) -> None:
     """Copy the overlay panel `sheet` into `frame` at the position of `box`.
 
     Cells that have no background colour are given the `sheet.bg` colour.
@@ -135,7 +135,7 @@ def paste_sheet(frame: Frame, sheet: Frame, box: Box) -> None:
     frame.paste(sheet, box.x, box.y)
 
 
-def _paint_line(card: Frame, area: Box, y: int, line: Line) -> None:
+def _paint_line(card: Frame, area: Box, y: int, line: CardLine) -> None:
     x = area.x
     for text, role in line.text:
         clipped = text[: max(0, area.right - x)]
@@ -146,6 +146,6 @@ def _paint_line(card: Frame, area: Box, y: int, line: Line) -> None:
 
 
 def _paint_prompt(card: Frame, box: Box, key_label: str, instruction: str) -> None:
-    x = paint_chip(card, box.x, box.y, key_label, "accent") + 1 if key_label else box.x
+    x = paint_badge(card, box.x, box.y, key_label, "accent") + 1 if key_label else box.x
     for y, line in enumerate(wrap(instruction, max(1, box.right - x)), start=box.y):
         card.text(x, y, line, "title" if key_label else "notice")

@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId
 from talk.deck.model import Block, Run, line_text
-from talk.learn.controls import control_for
-from talk.learn.lesson import LessonStep, joined_runs, manual_page
-from talk.learn.state import LessonState, Outcome
-from talk.pictures.code import highlighted
+from talk.learn.controls import control_for_action
+from talk.learn.lesson import LessonStep, join_paragraph_lines, manual_page_name
+from talk.learn.state import LessonState, StepOutcome
+from talk.pictures.code import highlight_syntax
 from talk.stage.claims import ClaimResult, format_short_value
 from tui.draw.frame import StyledText
 from tui.keys import PROGRAM
@@ -61,48 +61,48 @@ def card_sections(state: LessonState) -> list[Section]:
     return sections
 
 
-def card_prompt(state: LessonState, activity: str, typed: str = "") -> tuple[str, str]:
+def next_key_prompt(state: LessonState, activity: str, typed_text: str = "") -> tuple[str, str]:
     """Return the key that the reader should press next, and what the key does.
 
-    `typed` is the text on the dashboard's command line.
+    `typed_text` is the text on the dashboard's command line.
     """
     step, steps = state.step, state.lesson.steps
-    match state.next:
+    match state.next_action:
         case "wait":
             return "", activity
         case "choose":
             return "↑↓", "Choose your answer."
         case "act":
-            control = control_for(step.action)
-            if control.command and typed.strip() == control.command:
+            control = control_for_action(step.action)
+            if control.command and typed_text.strip() == control.command:
                 return "enter", f"Run the command :{control.command}"
             return control.key_label, step.instruction
         case "rebuild":
             return "enter", "Try again." if state.error else "Continue the lesson."
         case "reveal":
-            return "enter", "Check your answer." if state.is_open else "See the result."
+            return "enter", "Check your answer." if state.is_awaiting_user else "See the result."
         case "advance":
             return "enter", f"Next: {steps[state.shown + 1].title}"
         case "finish":
             return "enter", "Finish this lesson."
 
 
-def _result_sections(step: LessonStep, choice: int | None, outcome: Outcome) -> list[Section]:
+def _result_sections(step: LessonStep, choice: int | None, outcome: StepOutcome) -> list[Section]:
     sections: list[Section] = []
-    if not outcome.as_expected:
+    if not outcome.is_as_expected:
         text = "The cluster did not do what this lesson expected. This can happen on a busy computer. Any later experiment gets a new cluster. What happened:"
         sections.append([Paragraph([(text, "warn")], ("! ", "warn"))])
     elif choice is not None:
-        sections.append(_verdict(step, choice))
-    if measurements := measured_paragraphs(outcome):
+        sections.append(_answer_feedback(step, choice))
+    if measurements := outcome_paragraphs(outcome):
         sections.append(measurements)
     explanation = _block_sections(step.explanation)
-    if explanation and not outcome.as_expected:
+    if explanation and not outcome.is_as_expected:
         explanation[0].insert(0, Paragraph([("What normally happens:", "title")]))
     return sections + explanation
 
 
-def _verdict(step: LessonStep, choice: int) -> Section:
+def _answer_feedback(step: LessonStep, choice: int) -> Section:
     answer = step.choices[choice]
     if answer.correct:
         right = Paragraph([("Right: ", "good"), *_styled(answer.text)])
@@ -115,11 +115,11 @@ def _verdict(step: LessonStep, choice: int) -> Section:
     ]
 
 
-def measured_paragraphs(outcome: Outcome) -> Section:
+def outcome_paragraphs(outcome: StepOutcome) -> Section:
     """Describe the reads, the writes and the claims of a finished step."""
     paragraphs = [
         Paragraph([(describe_operation(operation), "muted")], ("◆ ", "accent"))
-        for operation in _merge_failures(outcome.operations)[:OPERATIONS_MAX]
+        for operation in _merge_repeated_failures(outcome.operations)[:OPERATIONS_MAX]
     ]
     paragraphs += map(_claim_paragraph, outcome.results)
     if outcome.error:
@@ -127,7 +127,7 @@ def measured_paragraphs(outcome: Outcome) -> Section:
     return paragraphs
 
 
-def _merge_failures(operations: Iterable[KeyOperation]) -> list[KeyOperation]:
+def _merge_repeated_failures(operations: Iterable[KeyOperation]) -> list[KeyOperation]:
     """Merge consecutive requests that failed for the same reason, so that they share one line."""
     merged: list[KeyOperation] = []
     for (outcome, *_), group in groupby(operations, attrgetter("outcome", "kind", "key", "detail")):
@@ -154,22 +154,22 @@ def _block_sections(blocks: Iterable[Block]) -> list[Section]:
     for block in blocks:
         is_item = block.kind in ("item", "number")
         if is_item and in_list:
-            sections[-1] += _paragraphs(block)
+            sections[-1] += _block_paragraphs(block)
         else:
-            sections.append(_paragraphs(block))
+            sections.append(_block_paragraphs(block))
         in_list = is_item
     return sections
 
 
-def _paragraphs(block: Block) -> Section:
+def _block_paragraphs(block: Block) -> Section:
     if block.kind == "code":
-        lines = highlighted(tuple(map(line_text, block.lines)), block.language)
+        lines = highlight_syntax(tuple(map(line_text, block.lines)), block.language)
         return [Paragraph(list(line), ("│ ", "border")) for line in lines]
     if block.rows:
         return [Paragraph([(" │ ".join(row), "")]) for row in block.rows]
-    text = _styled(joined_runs(block))
+    text = _styled(join_paragraph_lines(block))
     for url in block.links:
-        page = manual_page(url)
+        page = manual_page_name(url)
         text.append((f" ({PROGRAM} help {page})" if page else f" ({url})", "muted"))
     markers = {"item": "· ", "number": f"{block.number}. ", "quote": "│ "}
     return [Paragraph(text, (markers.get(block.kind, ""), "accent"))]

@@ -28,7 +28,7 @@ async def run_lesson(
     state = session.state
     try:
         while True:
-            while state.next == "wait":
+            while state.next_action == "wait":
                 await session.pass_time()
                 on_tick(session)
             if state.phase == "failed":
@@ -37,16 +37,16 @@ async def run_lesson(
             while backend.now <= until:
                 await session.pass_time()
                 on_tick(session)
-            if state.next == "finish":
+            if state.next_action == "finish":
                 return state
             state.choose(1)
-            session.forward()
+            session.advance_lesson()
     finally:
         await session.stop()
 
 
 def has_passed(state: LessonState) -> bool:
-    return state.is_complete and all(outcome.as_expected for outcome in state.outcomes.values())
+    return state.is_complete and all(outcome.is_as_expected for outcome in state.outcomes.values())
 
 
 def report_lines(state: LessonState) -> list[str]:

@@ -9,8 +9,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
-from tui.cli.options import add_appearance, appearance_from_args
-from tui.cli.output import say, stream, warn
+from tui.cli.options import add_appearance_options, appearance_from_args
+from tui.cli.output import print_streaming_line, say, warn
 from tui.cli.parser import Commands, run_async
 from tui.terminal import can_draw
 
@@ -45,7 +45,7 @@ def add(commands: Commands) -> None:
         help="Write the lessons as one offline web page (.html) that replays the cluster at each step",
     )
     add("--real", action="store_true", help="Use real nodes for --check or --export")
-    add_appearance(parser)
+    add_appearance_options(parser)
 
 
 def learn(args: argparse.Namespace) -> int:
@@ -55,13 +55,13 @@ def learn(args: argparse.Namespace) -> int:
         for warning in lesson.deck.warnings:
             warn(str(warning))
     if args.check:
-        return run_async(_check(selected, real_processes=args.real))
+        return run_async(_check_lessons(selected, real_processes=args.real))
     if args.export is not None:
-        return _export(selected, args.export, real_processes=args.real)
+        return _export_lessons(selected, args.export, real_processes=args.real)
     if args.real:
         raise CommandError("--real requires --check or --export.", EXIT_USAGE)
     if args.list or (chosen is None and not can_draw()):
-        return _print_list(lessons)
+        return _print_lesson_list(lessons)
     if not can_draw():
         message = f"a lesson needs a terminal. To read it in a browser, run `{args.prog} learn --export lessons.html`."
         raise CommandError(message, EXIT_USAGE)
@@ -123,17 +123,17 @@ def _find_lessons(argument: str) -> tuple[tuple[Lesson, ...], Lesson | None]:
     return lessons, chosen
 
 
-def _print_list(lessons: tuple[Lesson, ...]) -> int:
+def _print_lesson_list(lessons: tuple[Lesson, ...]) -> int:
     from talk.learn.progress import CompletedLessons
 
     completed, width = CompletedLessons().names, max(len(each.title) for each in lessons)
     for lesson in lessons:
-        mark = "✓" if lesson.progress_name in completed else " "
+        mark = "✓" if lesson.progress_id in completed else " "
         say(f"{mark} {lesson.number}  {lesson.title:<{width}}  {lesson.terms}".rstrip())
     return EXIT_OK
 
 
-async def _check(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
+async def _check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
     from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines, run_lesson
 
@@ -142,17 +142,17 @@ async def _check(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
         backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
         state = await run_lesson(lesson, backend)
         passed += has_passed(state)
-        stream("\n".join((*report_lines(state), "")))
+        print_streaming_line("\n".join((*report_lines(state), "")))
     say(f"{passed} of {len(lessons)} passed on {'real' if real_processes else 'simulated'} nodes.")
     return EXIT_OK if passed == len(lessons) else EXIT_FAILURE
 
 
-def _export(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
-    from talk.cli_files import check_writable, save
+def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
+    from talk.cli_files import check_writable, write_output_file
     from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines
     from talk.learn.export import render_page
-    from talk.learn.recorder import ClipLibrary, RecordedLesson, record_lesson
+    from talk.learn.recorder import FrameRowStore, RecordedLesson, record_lesson
 
     if path.suffix.lower() not in (".html", ".htm"):
         raise CommandError(f"cannot export to {path}: the name must end in .html.", EXIT_USAGE)
@@ -161,16 +161,16 @@ def _export(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) ->
     check_writable(path)
 
     async def export() -> int:
-        library, recorded = ClipLibrary(), list[RecordedLesson]()
+        library, recorded = FrameRowStore(), list[RecordedLesson]()
         for lesson in lessons:
-            stream(f"Recording lesson {lesson.number}: {lesson.title}")
+            print_streaming_line(f"Recording lesson {lesson.number}: {lesson.title}")
             backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
             recorded.append(await record_lesson(lesson, backend, library, SEED))
             if not has_passed(recorded[-1].state):
-                stream("\n".join(report_lines(recorded[-1].state)))
+                print_streaming_line("\n".join(report_lines(recorded[-1].state)))
                 message = f"lesson {lesson.number} failed its check, so nothing was written."
                 raise CommandError(message, EXIT_FAILURE)
-        save(path, render_page(recorded, library, real_processes=real_processes))
+        write_output_file(path, render_page(recorded, library, real_processes=real_processes))
         say(f"Wrote {path}.")
         return EXIT_OK
 

@@ -14,7 +14,7 @@ _REPAIRS: Final = ("start", "resume", "heal")
 """The actions that the undo shortcut performs too."""
 
 
-class Control(NamedTuple):
+class UserControl(NamedTuple):
     key_label: str
     """The key to press, or the command to type."""
     command: str = ""
@@ -23,42 +23,42 @@ class Control(NamedTuple):
     """The node to select, which is the target of a fault or the coordinator of a request."""
 
 
-def control_for(act: Act | None) -> Control:
+def control_for_action(action: Act | None) -> UserControl:
     """Return the key press or command with which the user performs an action.
 
     If the dashboard has no control for the action, the user presses Enter.
     """
-    match (act.verb, act.args) if act is not None else ("", ()):
+    match (action.verb, action.args) if action is not None else ("", ()):
         case verb, (node,) if verb in _NODE_KEYS and node != "master":
-            return Control(_NODE_KEYS[verb], node=node)
+            return UserControl(_NODE_KEYS[verb], node=node)
         case "add", _:
-            return Control("a")
+            return UserControl("a")
         case "write", (key, value, node):
-            return Control("w", f"put {key} {value}", node)
+            return UserControl("w", f"put {key} {value}", node)
         case "read", (key, node):
-            return Control(f":get {key}", f"get {key}", node)
+            return UserControl(f":get {key}", f"get {key}", node)
         case (("partition" | "cut" | "heal") as verb, args):
             command = " ".join(("split" if verb == "partition" else verb, *args))
-            return Control(f":{command}", command)
+            return UserControl(f":{command}", command)
         case _:
-            return Control("enter")
+            return UserControl("enter")
 
 
 def is_same_fault(
-    act: Act, fault: FaultOrder, nodes: Collection[str], members: Collection[str]
+    action: Act, fault: FaultOrder, nodes: Collection[str], members: Collection[str]
 ) -> bool:
-    """Return whether the fault that the user requested matches `act`, the first action of a cue."""
+    """Return whether the fault that the user requested matches `action`, the first action of a cue."""
     if fault == "undo":
-        return act.verb in _REPAIRS
-    expected = {name for arg in act.args for name in arg.split(",")}
+        return action.verb in _REPAIRS
+    expected = {name for arg in action.args for name in arg.split(",")}
     if fault == "partition" and set(nodes) == set(members) - expected:
         nodes = expected  # Either side describes the same split.
-    resumes = act.verb == "resume" and fault == "pause"
-    return (resumes or ORDERS.get(act.verb) == fault) and set(nodes) == expected
+    resumes = action.verb == "resume" and fault == "pause"
+    return (resumes or ORDERS.get(action.verb) == fault) and set(nodes) == expected
 
 
-def is_same_operation(act: Act, operation: KeyOperation) -> bool:
-    """Return whether the user's read or write matches `act`, the first action of a cue."""
+def is_same_operation(action: Act, operation: KeyOperation) -> bool:
+    """Return whether the user's read or write matches `action`, the first action of a cue."""
     if operation.kind == "put":
-        return act.verb == "write" and act.args[:2] == (operation.key, operation.value)
-    return act.verb == "read" and act.args[0] == operation.key
+        return action.verb == "write" and action.args[:2] == (operation.key, operation.value)
+    return action.verb == "read" and action.args[0] == operation.key

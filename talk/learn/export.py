@@ -20,10 +20,10 @@ from msgspec.structs import replace
 
 from talk.deck.model import Block, Run, Slide
 from talk.handout.text import slide_text_html
-from talk.learn.card_text import measured_paragraphs
-from talk.learn.lesson import Lesson, LessonStep, manual_page
-from talk.learn.recorder import FRAME_US, SIZES, ClipLibrary, RecordedLesson
-from talk.learn.state import Outcome
+from talk.learn.card_text import outcome_paragraphs
+from talk.learn.lesson import Lesson, LessonStep, manual_page_name
+from talk.learn.recorder import FRAME_US, SIZES, FrameRowStore, RecordedLesson
+from talk.learn.state import StepOutcome
 from tui.cli.manual_pages import page_files
 from tui.draw.svg import CELL_H, CELL_W, FONT
 
@@ -36,7 +36,7 @@ _POLICY: Final = "default-src 'none'; style-src 'unsafe-inline'; script-src 'uns
 
 
 def render_page(
-    recorded: Sequence[RecordedLesson], library: ClipLibrary, *, real_processes: bool
+    recorded: Sequence[RecordedLesson], library: FrameRowStore, *, real_processes: bool
 ) -> str:
     lessons = [each.state.lesson for each in recorded]
     film = {
@@ -56,7 +56,7 @@ def render_page(
         "real nodes" if real_processes else "simulated nodes, which run the same code as real ones"
     )
     steps = (
-        _step_html(each.state.lesson, index, each.state.outcomes.get(index, Outcome()))
+        _step_html(each.state.lesson, index, each.state.outcomes.get(index, StepOutcome()))
         for each in recorded
         for index in range(len(each.state.lesson.steps))
     )
@@ -67,7 +67,7 @@ def render_page(
         f'<meta http-equiv="Content-Security-Policy" content="{_POLICY}">\n'
         f"<title>{TITLE}</title>\n"
         f"<style>\n{resources.joinpath('page.css').read_text('utf-8')}</style>\n</head>\n<body>\n"
-        f"{_menu_html(lessons, source)}{''.join(steps)}{_manual_html(lessons)}"
+        f"{_menu_html(lessons, source)}{''.join(steps)}{_manual_pages_html(lessons)}"
         f'<script id="film" type="text/plain">{packed}</script>\n'
         f"<script>\n{resources.joinpath('page.js').read_text('utf-8')}</script>\n</body>\n</html>\n"
     )
@@ -96,7 +96,7 @@ def _menu_html(lessons: Iterable[Lesson], source: str) -> str:
     )
 
 
-def _step_html(lesson: Lesson, index: int, outcome: Outcome) -> str:
+def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
     step, total, name = lesson.steps[index], len(lesson.steps), _step_id(lesson, index)
     is_last = index == total - 1
     back = f"#{_step_id(lesson, index - 1)}" if index else "#lessons"
@@ -136,7 +136,7 @@ def _question_html(step: LessonStep, name: str) -> str:
     return f'{question}<button type="button" class="act">{escape(label)}</button>\n'
 
 
-def _result_html(step: LessonStep, outcome: Outcome) -> str:
+def _result_html(step: LessonStep, outcome: StepOutcome) -> str:
     if not step.has_result:
         return ""
     correct = "".join(_runs_html(choice.text) for choice in step.choices if choice.correct)
@@ -154,7 +154,7 @@ def _result_html(step: LessonStep, outcome: Outcome) -> str:
     measured = "".join(
         f'<li><span class="{each.marker[1]}">{each.marker[0]}</span>'
         f"{escape(''.join(text for text, _ in each.text))}</li>\n"
-        for each in measured_paragraphs(outcome)
+        for each in outcome_paragraphs(outcome)
     )
     return (
         f'<div class="result" tabindex="-1">{verdicts}<ul class="measured">{measured}</ul>'
@@ -177,7 +177,7 @@ def _blocks_html(blocks: Iterable[Block]) -> str:
         replace(
             block,
             links=tuple(
-                f"#{_page_id(manual_page(url))}" if manual_page(url) in pages else url
+                f"#{_page_id(manual_page_name(url))}" if manual_page_name(url) in pages else url
                 for url in block.links
             ),
         )
@@ -187,12 +187,12 @@ def _blocks_html(blocks: Iterable[Block]) -> str:
     return slide_text_html(Slide(0, blocks=tuple(linked)))
 
 
-def _manual_html(lessons: Iterable[Lesson]) -> str:
+def _manual_pages_html(lessons: Iterable[Lesson]) -> str:
     pages, markdown = page_files(), MarkdownIt("commonmark", {"html": False}).enable("table")
     steps = (step for lesson in lessons for step in lesson.steps)
     urls = (url for step in steps for block in step.text + step.explanation for url in block.links)
     sections: list[str] = []
-    for page in dict.fromkeys(map(manual_page, urls)):
+    for page in dict.fromkeys(map(manual_page_name, urls)):
         if page in pages:
             html = _MANUAL_LINK.sub(r"\1", markdown.render(pages[page].read_text("utf-8")))
             sections.append(

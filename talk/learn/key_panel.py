@@ -6,7 +6,7 @@ from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.status.details.key_detail import locate_key, relation, value_text
+from tui.status.details.key_detail import compare_with_replicas, locate_key, value_text
 from tui.status.state.coverage import common_ring, node_state
 from tui.status.state.masters import architecture_of, leaders
 from tui.view.key_inspection import KeyCopy
@@ -28,7 +28,7 @@ def paint_key_panel(
         frame.hit(inner.x, y, 5, 1, name)
         role = _role(copy, replicas) if masterless else ("master" * (name in masters), "crown")
         frame.text(inner.x + 6, y, *role)
-        text, colour = _stored_value(copy, copies)
+        text, colour = _value_text_and_style(copy, copies)
         frame.text(inner.x + 16, y, fit(text, inner.width - 16), colour)
 
 
@@ -38,12 +38,12 @@ def _role(copy: KeyCopy, replicas: tuple[NodeId, ...]) -> tuple[str, str]:
     return ("◇ hint", "warn") if copy.held is not None and copy.held.siblings else ("", "")
 
 
-def _stored_value(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> tuple[str, str]:
+def _value_text_and_style(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> tuple[str, str]:
     if copy.held is None:
         return copy.error or "…", "bad" if copy.error else "faint"
     values = [value_text(sibling) for sibling in copy.held.siblings]
     if not values:
         return "no copy", "faint"
-    if relation(copy, copies) == "behind":
+    if compare_with_replicas(copy, copies) == "behind":
         return f"{' and '.join(values)} (old)", "warn"
     return " and ".join(values), "warn" if values[1:] else "title"

@@ -79,7 +79,7 @@ class LessonStep(Struct, frozen=True):
         return first.text if isinstance(first, Say) else ""
 
     @property
-    def result_view(self) -> Diagram | None:
+    def result_diagram(self) -> Diagram | None:
         """The diagram that is shown after the step's cue has started."""
         steps = reversed(self.cue.steps) if self.cue else ()
         return next((step.live for step in steps if isinstance(step, Show)), self.view)
@@ -87,7 +87,7 @@ class LessonStep(Struct, frozen=True):
     @property
     def key(self) -> str:
         """The stored key that the step's diagram tracks, or an empty string if there is none."""
-        views = (view for view in (self.result_view, self.view) if view is not None)
+        views = (view for view in (self.result_diagram, self.view) if view is not None)
         return next((view.options["key"] for view in views if "key" in view.options), "")
 
 
@@ -103,7 +103,7 @@ class Lesson(Struct, frozen=True):
     """The cues and claims, with one slide for each step."""
 
     @property
-    def progress_name(self) -> str:
+    def progress_id(self) -> str:
         """The name under which progress in this lesson is saved.
 
         A lesson that isn't bundled uses its absolute path, because two courses can use the same
@@ -142,10 +142,10 @@ def _lesson_files(directory: Path) -> list[Path]:
         for file in directory.glob("[!.]*")
         if file.suffix.lower() in _SUFFIXES and file.stem.lower() != "readme"
     )
-    return sorted(files, key=_natural_order)
+    return sorted(files, key=_natural_sort_key)
 
 
-def _natural_order(file: Path) -> tuple[list[int | str], str]:
+def _natural_sort_key(file: Path) -> tuple[list[int | str], str]:
     """Return a sort key that ignores case and compares numbers by value, so that 2 precedes 10."""
     parts = enumerate(re.split(r"([0-9]+)", file.stem.casefold()))
     return [int(part) if index % 2 else part for index, part in parts], file.name
@@ -167,7 +167,7 @@ def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
         _check_slide(slide, is_first=slide is slides[0])
     steps = tuple(map(_build_step, slides))
     for slide, step in zip(slides, steps, strict=True):
-        _check_keys(slide, step.key)
+        _check_key_operations(slide, step.key)
     slides[0] = replace(slides[0], need=replace(need, fresh=True))
     # The lesson reveals the text itself, so the director's next key press always starts the cue.
     deck = replace(deck, slides=tuple(replace(slide, steps=0) for slide in slides))
@@ -196,7 +196,7 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
             reject(claim.line, "a claim needs a cue in its step, and must name it or use `at end`")
 
 
-def _check_keys(slide: Slide, followed_key: str) -> None:
+def _check_key_operations(slide: Slide, followed_key: str) -> None:
     """Validate a slide's key requests and the conditions on its keys.
 
     Raise `DeckError` if a read or write doesn't name a node, or if a condition checks the replicas
@@ -220,7 +220,7 @@ def _build_step(slide: Slide) -> LessonStep:
     text: list[Block] = []
     choices: list[Choice] = []
     for block in (block for block in slide.blocks if not block.step):
-        runs = joined_runs(block)
+        runs = join_paragraph_lines(block)
         checkbox = runs[0][0][:4] if block.kind == "item" and runs else ""
         if checkbox in _CHECKBOXES:
             label = ((runs[0][0][4:], runs[0][1]), *runs[1:])
@@ -240,13 +240,13 @@ def _build_step(slide: Slide) -> LessonStep:
     return LessonStep(slide.title, tuple(text), tuple(choices), explanation, cue, view)
 
 
-def joined_runs(block: Block) -> tuple[Run, ...]:
+def join_paragraph_lines(block: Block) -> tuple[Run, ...]:
     """Return the source lines of a paragraph as one line."""
     space: Run = (" ", "")
     return tuple(run for line in block.lines for run in (space, *line))[1:]
 
 
-def manual_page(url: str) -> str:
+def manual_page_name(url: str) -> str:
     """Return the name of the manual page that a link refers to, or an empty string."""
     _, docs, page = url.partition("#")[0].rpartition("docs/")
     return page.removesuffix(".md") if docs and "://" not in url else ""

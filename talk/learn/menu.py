@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from talk.learn.card import paint_sheet_border, paste_sheet
+from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_chip
+from tui.draw.panel import Box, fit, paint_badge
 from tui.screens.panels.wrapping import wrap
-from tui.screens.sheets.sheet import centered
+from tui.screens.sheets.sheet import centered_box
 from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
@@ -29,9 +29,9 @@ def paint_menu(
     completed: Collection[str],
     prompt: str,
 ) -> None:
-    box = centered(area, _WIDTH, 2 * len(lessons) + 9)
+    box = centered_box(area, _WIDTH, 2 * len(lessons) + 9)
     sheet = Frame(box.width, box.height)
-    inner = paint_sheet_border(
+    inner = paint_popup_border(
         sheet, "Lessons", "The road to a masterless system", "about 5 minutes each"
     )
     introduction = wrap(INTRODUCTION, max(1, inner.width)) if inner.height >= 14 else []
@@ -57,12 +57,12 @@ def paint_menu(
         if has_parts and (not row or lessons[index - 1].part != lesson.part):
             sheet.text(inner.x, top, lesson.part, "muted")
         line = Box(title_x, top, inner.right - title_x, 1)
-        is_complete = lesson.progress_name in completed
+        is_complete = lesson.progress_id in completed
         _paint_row(sheet, line, terms_x, lesson, index == selected, is_complete)
         frame.hit(box.x, box.y + top, box.width, 1, f"{LESSON_TARGET}{index}")
-    x = paint_chip(sheet, inner.x, inner.bottom - 1, "enter", "accent")
+    x = paint_badge(sheet, inner.x, inner.bottom - 1, "enter", "accent")
     sheet.text(x + 1, inner.bottom - 1, fit(prompt, inner.right - x - 1), "title")
-    paste_sheet(frame, sheet, box)
+    paste_popup(frame, sheet, box)
 
 
 def _paint_row(

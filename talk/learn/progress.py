@@ -10,7 +10,7 @@ from platformdirs import user_state_path
 
 from cluster.input_limits import read_file
 from cluster.text_files import decode_text, has_encoding_mark
-from tui.dashboard.saving import replace_text
+from tui.dashboard.saving import overwrite_text_file
 
 _BYTES_MAX: Final = 65_536
 
@@ -49,4 +49,4 @@ class CompletedLessons:
             return
         with suppress(OSError, ValueError):
             self._path.parent.mkdir(parents=True, exist_ok=True)
-            replace_text(self._path, "".join(f"{each}\n" for each in sorted(self.names)))
+            overwrite_text_file(self._path, "".join(f"{each}\n" for each in sorted(self.names)))

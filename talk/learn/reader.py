@@ -27,7 +27,7 @@ ALREADY_DONE: Final = "you have already done this step. Press enter to go forwar
 _POLL_S: Final = 0.05
 
 
-class ReaderActions:
+class LessonUserActions:
     """The dashboard's fault injector and key store during a lesson."""
 
     def __init__(self, session: Callable[[], LessonSession | None]) -> None:
@@ -39,7 +39,7 @@ class ReaderActions:
         if self._start_cue(session, lambda act: is_same_fault(act, order, nodes, members)):
             return ""
         message = await session.backend.inject(order, *nodes)
-        session.state.begin_detour(f"You changed the cluster: {message.rstrip('.')}.")
+        session.state.record_unplanned_change(f"You changed the cluster: {message.rstrip('.')}.")
         return "" if session.state.detour else message
 
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:  # noqa: ARG002
@@ -53,14 +53,14 @@ class ReaderActions:
             while state.phase == "running" and not sent:  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
             return sent[0] if sent else replace(operation, outcome="failed", detail=BUSY)
-        act = state.step.action if state.is_open and not state.detour else None
+        act = state.step.action if state.is_awaiting_user and not state.detour else None
         if act and (act.verb, act.args[:1], operation.kind) == ("write", (operation.key,), "put"):
             return replace(
                 operation, outcome="failed", detail=f"this step needs the value {act.args[1]}"
             )
         result = await session.backend.send(operation)
         if operation.kind == "put" and operation.key in state.lesson.keys:
-            state.begin_detour(describe_operation(result))
+            state.record_unplanned_change(describe_operation(result))
         return result
 
     async def stop(self) -> None:
@@ -81,13 +81,13 @@ class ReaderActions:
         act = state.step.action
         if act is None or state.detour or not matches(act):
             return False
-        if state.next == "choose":
+        if state.next_action == "choose":
             raise _RejectedError(CHOOSE_FIRST)
-        if state.next != "act" and not state.showing_result:
+        if state.next_action != "act" and not state.showing_result:
             raise _RejectedError(ALREADY_DONE)
-        if state.next != "act":
+        if state.next_action != "act":
             return False
-        session.forward()
+        session.advance_lesson()
         return True
 
 

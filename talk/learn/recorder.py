@@ -9,7 +9,13 @@ from talk.deck.model import Diagram
 from talk.learn.backends import LessonBackend
 from talk.learn.check import run_lesson
 from talk.learn.lesson import Lesson
-from talk.learn.screen import OVERLAY_LOOP_US, Picture, looped_playback, paint_picture, shown_view
+from talk.learn.screen import (
+    OVERLAY_LOOP_US,
+    StepDiagram,
+    displayed_diagram,
+    looped_playback,
+    paint_step_diagram,
+)
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
@@ -28,10 +34,10 @@ SIZES: Final = {"wide": (92, 22), "phone": (46, 26)}
 """The columns and rows of a picture, for each layout of the page."""
 
 ClipFrame = dict[str, list[int]]
-"""One frame in each size, as indexes into `ClipLibrary.rows`."""
+"""One frame in each size, as indexes into `FrameRowStore.rows`."""
 
 
-class ClipLibrary:
+class FrameRowStore:
     """A store for the rows of all recorded frames. Each distinct row is stored once, as SVG."""
 
     def __init__(self) -> None:
@@ -39,7 +45,7 @@ class ClipLibrary:
         self._indexes: dict[tuple[str, tuple[int, ...]], int] = {}
         self._theme = Theme("truecolor")
 
-    def add(self, scene: Scene, picture: Picture) -> ClipFrame:
+    def add(self, scene: Scene, picture: StepDiagram) -> ClipFrame:
         """Render a picture at each size in `SIZES`, and store the resulting rows.
 
         Return the row indexes for each size.
@@ -50,7 +56,7 @@ class ClipLibrary:
             if picture.view.kind != "overlay":
                 paint_verdict(frame, scene, "home", None, "")
                 top = 2
-            paint_picture(frame, scene, Box(0, top, width, height + 1 - top), picture)
+            paint_step_diagram(frame, scene, Box(0, top, width, height + 1 - top), picture)
             clip_frame[name] = [self._row_index(frame, y) for y in range(1, height + 1)]
         return clip_frame
 
@@ -70,7 +76,7 @@ class RecordedLesson(NamedTuple):
 
 
 async def record_lesson(
-    lesson: Lesson, backend: LessonBackend, library: ClipLibrary, seed: int
+    lesson: Lesson, backend: LessonBackend, library: FrameRowStore, seed: int
 ) -> RecordedLesson:
     player = AnimationPlayer(seed)
     player.begin(lesson.deck)
@@ -81,14 +87,14 @@ async def record_lesson(
     def frames_of(view: Diagram, scene: Scene, session: LessonSession) -> list[ClipFrame]:
         positions = range(0, OVERLAY_LOOP_US, FRAME_US) if view.kind == "overlay" else (0,)
         return [
-            library.add(scene, Picture(view, session.copies, looped_playback(film, position)))
+            library.add(scene, StepDiagram(view, session.copies, looped_playback(film, position)))
             for position in positions
         ]
 
     def record(session: LessonSession) -> None:
         nonlocal selection, due
         state, cluster, now = session.state, session.performance.view, backend.now
-        view = shown_view(state)
+        view = displayed_diagram(state)
         if view is None or state.phase == "preparing" or now < due:
             return
         due, key = now + FRAME_US, view.options.get("key", "")

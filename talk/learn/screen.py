@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.experiments.overlay.traces import BroadcastTrace
 from talk.deck.model import Diagram
-from talk.learn.card import natural_height, paint_card
+from talk.learn.card import full_card_height, paint_card
 from talk.learn.key_panel import paint_key_panel
 from talk.learn.state import LessonState
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
@@ -24,7 +24,7 @@ from tui.draw.frame import Button, Frame, Ink, ink_index
 from tui.draw.panel import Box, paint_panel
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.chrome.footer import spell_keys
+from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.chrome.tabs import BAR
@@ -34,11 +34,11 @@ from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.overview import screen as home
 from tui.screens.overview.membership_panel import paint_membership_panel
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.ring_state import marked_location
+from tui.screens.panels.ring_state import highlighted_location
 from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
-from tui.screens.sheets.sheet import centered
+from tui.screens.sheets.sheet import centered_box
 from tui.view.key_inspection import KeyCopy
 
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
@@ -54,7 +54,7 @@ FooterKey = tuple[str, str, Action | None]
 """A key, its label, and the action that a click performs."""
 
 
-class Picture(NamedTuple):
+class StepDiagram(NamedTuple):
     """A step's diagram, with the additional data that it needs beyond the dashboard's scene."""
 
     view: Diagram
@@ -70,16 +70,16 @@ def looped_playback(traces: tuple[BroadcastTrace, ...], position_us: int) -> Dia
     return DiagramData(traces=traces, playback_us=position_us % OVERLAY_LOOP_US)
 
 
-def shown_view(state: LessonState) -> Diagram | None:
+def displayed_diagram(state: LessonState) -> Diagram | None:
     has_started = state.showing_result or state.phase == "running"
-    return state.step.result_view if has_started else state.step.view
+    return state.step.result_diagram if has_started else state.step.view
 
 
 def paint_lesson(
     scene: Scene,
     size: tuple[int, int],
     state: LessonState,
-    picture: Picture | None,
+    picture: StepDiagram | None,
     page: int = 0,
     activity: str = "",
 ) -> tuple[Frame, int]:
@@ -90,9 +90,9 @@ def paint_lesson(
     frame, body = Frame(*size), body_box(*size)
     quiet = replace(scene, exported=True)  # Only the card may suggest keys.
     if picture is None:
-        frame = dimmed(home.paint(quiet, *size))
+        frame = dim_frame(home.paint(quiet, *size))
         width = min(body.width, _SHEET_WIDTH)
-        card = centered(body, width, natural_height(state, width))
+        card = centered_box(body, width, full_card_height(state, width))
     elif (
         body.width >= _LARGE.width
         and body.height >= _LARGE.height
@@ -108,17 +108,19 @@ def paint_lesson(
         _paint_step_panel(frame, quiet, panel, picture)
     else:
         top, card = body.split_bottom(min(_CARD_ROWS + (body.height >= 24), body.height - 3))
-        paint_picture(frame, quiet, top, picture)
+        paint_step_diagram(frame, quiet, top, picture)
     paint_chrome(frame, scene, "home")
     typed = scene.typing.text if scene.typing is not None else ""
     return frame, paint_card(frame, card, state, page, activity, typed)
 
 
-def panel_rows(scene: Scene, view: Diagram) -> int:
-    return _PANEL_ROWS.get(view.kind, min(len(scene.view.nodes), 8) + 2 + (view.kind != "cluster"))
+def panel_rows(scene: Scene, diagram: Diagram) -> int:
+    return _PANEL_ROWS.get(
+        diagram.kind, min(len(scene.view.nodes), 8) + 2 + (diagram.kind != "cluster")
+    )
 
 
-def paint_picture(frame: Frame, scene: Scene, box: Box, picture: Picture) -> None:
+def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagram) -> None:
     """Draw the cluster and the step's panel, side by side or one above the other."""
     if picture.view.kind == "overlay":
         inner = paint_panel(frame, box, "1,000 simulated peers")
@@ -138,13 +140,13 @@ def paint_picture(frame: Frame, scene: Scene, box: Box, picture: Picture) -> Non
     _paint_step_panel(frame, scene, panel if ring.height >= 9 else box, picture)
 
 
-def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: Picture) -> None:
+def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram) -> None:
     key = picture.view.options.get("key", "")
     match picture.view.kind:
         case "cluster" if key:
             paint_key_panel(frame, scene, box, key, picture.copies.get(key, ()))
         case "ring":
-            paint_lookup_panel(frame, scene, box, marked_location(scene))
+            paint_lookup_panel(frame, scene, box, highlighted_location(scene))
         case "matrix":
             paint_matrix_panel(frame, scene, box)
         case "sequence":
@@ -155,27 +157,27 @@ def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: Picture) ->
             paint_membership_panel(frame, scene, box)
 
 
-def dimmed(frame: Frame) -> Frame:
+def dim_frame(frame: Frame) -> Frame:
     """Dim a frame in place and remove its click targets, so that a panel can be drawn over it."""
     frame.inks = [[ink_index(Ink("rule"))] * frame.width for _ in range(frame.height)]
     frame.hits = []
     return frame
 
 
-def paint_keys(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -> None:
+def paint_lesson_footer(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -> None:
     """Replace the footer with the current notice.
 
     If there is no notice, show as many keyboard shortcuts as fit.
     """
     y = frame.height - 1
-    frame.cover(y, 1)
+    frame.remove_click_targets(y, 1)
     frame.text(0, y, " " * frame.width, bg=BAR)
     if scene.notice:
         frame.text(1, y, fit_sentence(scene.notice, frame.width - 2), "notice", bg=BAR)
         return
     x = 1
     for key, label, action in keys:
-        cap = spell_keys(key, scene)
+        cap = format_key_label(key, scene)
         if x + len(cap) + len(label) + 1 >= frame.width:
             continue
         if action is not None:

@@ -13,7 +13,7 @@ from cluster.values.members import NodeId
 from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
-from talk.learn.state import LessonState, Outcome
+from talk.learn.state import LessonState, StepOutcome
 from talk.stage.claims import describe_predicate
 from talk.stage.evidence import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
@@ -69,10 +69,10 @@ class LessonSession:
         self.is_starting = True
         """Whether the cluster is starting, or is still transferring its initial partitions."""
         self._settle_by: int | None = None
-        self._enter(0)
+        self._enter_step(0)
 
     @property
-    def activity(self) -> str:
+    def activity_text(self) -> str:
         """A description of what the lesson is waiting for."""
         director = self.performance.director
         if self.is_starting or (self.state.phase == "preparing" and not self.state.outcomes):
@@ -82,33 +82,33 @@ class LessonSession:
         caption = director.caption
         return caption if caption != self.state.step.instruction else "Measuring the result…"
 
-    def forward(self) -> None:
+    def advance_lesson(self) -> None:
         """Advance the lesson.
 
         Depending on the lesson's state, this rebuilds the cluster, runs the step's cue or shows the
         next page.
         """
         state = self.state
-        if state.next == "rebuild":
-            self._rebuild()
-        elif state.next == "act":
+        if state.next_action == "rebuild":
+            self._rebuild_cluster()
+        elif state.next_action == "act":
             state.begin_action()
-            self.performance.forward()
-        elif state.forward():
-            previous = state.outcomes.get(state.current - 1, Outcome())
-            if not previous.as_expected and state.has_actions_left:
-                self._rebuild()  # The remaining steps depend on the expected result.
+            self.performance.step_forward()
+        elif state.go_to_next_page():
+            previous = state.outcomes.get(state.current - 1, StepOutcome())
+            if not previous.is_as_expected and state.has_actions_left:
+                self._rebuild_cluster()  # The remaining steps depend on the expected result.
             else:
-                self._enter(state.current)
+                self._enter_step(state.current)
 
-    def _rebuild(self) -> None:
+    def _rebuild_cluster(self) -> None:
         self.state.begin_rebuild()
         self.is_starting, self._settle_by = True, None
-        self._enter(0)
+        self._enter_step(0)
 
-    def _enter(self, index: int) -> None:
+    def _enter_step(self, index: int) -> None:
         self.backend.operations.clear()
-        self.performance.go_to(index)
+        self.performance.go_to_slide(index)
 
     def tick(self) -> None:
         performance, state = self.performance, self.state
@@ -116,18 +116,18 @@ class LessonSession:
             keys = KeyEvidence(tuple(self.backend.operations), self.copies)
             performance.slide_claims.observe_keys(keys)
         performance.tick()
-        if performance.director.preparing or (self.is_starting and not self._has_settled()):
+        if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
             self.copies = {}
             return
         self.is_starting = False
-        self._poll_copies()
-        self._detect_exits()
+        self._poll_key_replicas()
+        self._detect_node_exits()
         if state.phase == "preparing":
             self._continue_rebuild()
-        elif state.phase == "running" and (outcome := self._outcome()) is not None:
+        elif state.phase == "running" and (outcome := self._current_step_outcome()) is not None:
             state.end_action(outcome)
 
-    def _detect_exits(self) -> None:
+    def _detect_node_exits(self) -> None:
         """Record an unplanned change if a node's process exits between the lesson's actions.
 
         This happens, for example, if the process is killed from outside the tutorial.
@@ -141,9 +141,9 @@ class LessonSession:
         # A node that leaves or drains can exit after its cue has ended.
         leaving = {node for act in acts if act.verb in ("leave", "drain") for node in act.args}
         if unexpected := sorted(self._exited - before - leaving):
-            state.begin_detour(f"The process of {unexpected[0]} exited unexpectedly.")
+            state.record_unplanned_change(f"The process of {unexpected[0]} exited unexpectedly.")
 
-    def _has_settled(self) -> bool:
+    def _is_cluster_ready(self) -> bool:
         """Return whether a new cluster is ready to be displayed.
 
         A cluster that is still starting would look as if it had failed.
@@ -167,15 +167,15 @@ class LessonSession:
             state.end_rebuild(director.prepare_error)
         elif run is not None and not run.has_ended:
             if run.state == "pending":
-                self.performance.forward()
+                self.performance.step_forward()
         elif director.place < state.current:
-            self._enter(director.place + 1)
+            self._enter_step(director.place + 1)
         else:
             state.end_rebuild()
 
-    def _outcome(self) -> Outcome | None:
+    def _current_step_outcome(self) -> StepOutcome | None:
         """Return the result of the running step, or None if it isn't known yet."""
-        (run,), judgements = self.performance.director.runs, self.performance.results
+        (run,), judgements = self.performance.director.runs, self.performance.claim_results
         if not run.has_ended:
             return None
         now = self.backend.now
@@ -186,9 +186,9 @@ class LessonSession:
         error = run.message if run.state == "failed" else ""
         if error and isinstance(run.step, Wait):
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
-        return Outcome(judgements, tuple(self.backend.operations), error)
+        return StepOutcome(judgements, tuple(self.backend.operations), error)
 
-    def _poll_copies(self) -> None:
+    def _poll_key_replicas(self) -> None:
         index = self.performance.director.place if self.state.phase != "ready" else self.state.shown
         key, now = self.state.lesson.steps[index].key, self.backend.now
         if not key or (self._poll is not None and not self._poll.done()):

@@ -22,7 +22,7 @@ Next = Literal["wait", "choose", "act", "rebuild", "reveal", "advance", "finish"
 """What has to happen before the reader sees the next page."""
 
 
-class Outcome(Struct, frozen=True):
+class StepOutcome(Struct, frozen=True):
     """The measured result of a step."""
 
     results: tuple[ClaimResult, ...] = ()
@@ -31,7 +31,7 @@ class Outcome(Struct, frozen=True):
     """The reason why the cue didn't finish, or an empty string."""
 
     @property
-    def as_expected(self) -> bool:
+    def is_as_expected(self) -> bool:
         return not self.error and all(claim.state == "held" for claim in self.results)
 
 
@@ -43,7 +43,7 @@ class LessonState:
         self.showing_result = False
         self.choices: dict[int, int] = {}
         """The index of the reader's answer, by step."""
-        self.outcomes: dict[int, Outcome] = {}
+        self.outcomes: dict[int, StepOutcome] = {}
         self.detour = ""
         """A description of the reader's latest unplanned change, or an empty string."""
         self.error = ""
@@ -55,7 +55,7 @@ class LessonState:
         return self.lesson.steps[self.shown]
 
     @property
-    def is_open(self) -> bool:
+    def is_awaiting_user(self) -> bool:
         """Whether the step on the screen is still waiting for the reader's answer or action."""
         return self.phase == "ready" and self.step.has_result and self.shown not in self.outcomes
 
@@ -73,12 +73,12 @@ class LessonState:
         return any(step.cue is not None and index not in self.outcomes for index, step in remaining)
 
     @property
-    def next(self) -> Next:
+    def next_action(self) -> Next:
         if self.phase in ("preparing", "running"):
             return "wait"
         if self.phase == "failed" or self.detour:
             return "rebuild"
-        if self.is_open:
+        if self.is_awaiting_user:
             if self.step.choices and self.shown not in self.choices:
                 return "choose"
             return "act" if self.step.cue is not None else "reveal"
@@ -88,19 +88,19 @@ class LessonState:
 
     def choose(self, direction: int) -> None:
         """Select the next or the previous answer. An answer is final once the step has run."""
-        if self.is_open and self.step.choices:
+        if self.is_awaiting_user and self.step.choices:
             before = self.choices.get(self.shown, -1 if direction > 0 else 0)
             self.choices[self.shown] = (before + direction) % len(self.step.choices)
 
-    def forward(self) -> bool:
+    def go_to_next_page(self) -> bool:
         """Go to the next page, unless the lesson is waiting for something else to happen first.
 
         Return whether a new step has begun.
         """
-        if self.next == "reveal":
-            self.outcomes.setdefault(self.shown, Outcome())
+        if self.next_action == "reveal":
+            self.outcomes.setdefault(self.shown, StepOutcome())
             self.showing_result = True
-        elif self.next == "advance":
+        elif self.next_action == "advance":
             self.shown, self.showing_result = self.shown + 1, False
             if self.shown > self.current:
                 self.current = self.shown
@@ -117,14 +117,14 @@ class LessonState:
             self.showing_result = self.step.has_result
 
     def begin_action(self) -> None:
-        assert self.next == "act"
+        assert self.next_action == "act"
         self.phase = "running"
 
-    def end_action(self, outcome: Outcome) -> None:
+    def end_action(self, outcome: StepOutcome) -> None:
         self.outcomes[self.current] = outcome
         self.phase, self.showing_result = "ready", True
 
-    def begin_detour(self, description: str) -> None:
+    def record_unplanned_change(self, description: str) -> None:
         """Record an unplanned change to the cluster.
 
         The change is ignored if the lesson has no actions left.

@@ -46,9 +46,11 @@ async def simulate_pipelines(seed: int) -> Flood:
     )
 
 
-async def _run_in_worker(function: str, kind: type[Played], seed: int, description: str) -> Played:
+async def _run_in_worker(
+    function: str, result_type: type[Played], seed: int, description: str
+) -> Played:
     worker = WorkerProcess[int, Played](
-        f"cluster.experiments.{function}", kind, quiet=True, cpu_seconds=WORK_S
+        f"cluster.experiments.{function}", result_type, quiet=True, cpu_seconds=WORK_S
     )
     try:
         return await worker.request_async(seed)
@@ -87,9 +89,9 @@ class AnimationPlayer:
         """Start computing the animations that the deck uses in the background."""
         kinds = {live.kind for slide in deck.slides for live in diagrams_of(slide)}
         if kinds & {KIND, FLOOD} and self._task is None:
-            self._task = asyncio.create_task(self._simulate(kinds))
+            self._task = asyncio.create_task(self._simulate_animations(kinds))
 
-    async def _simulate(self, kinds: set[str]) -> None:
+    async def _simulate_animations(self, kinds: set[str]) -> None:
         try:
             if KIND in kinds:
                 self.film = await simulate_overlay(self.seed)

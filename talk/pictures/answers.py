@@ -38,7 +38,7 @@ def current_outage_us(scene: Scene) -> int:
     return 0 if refused_at is None else scene.now - refused_at
 
 
-def _figures(scene: Scene) -> list[_Figure]:
+def _workload_totals(scene: Scene) -> list[_Figure]:
     """Return the workload's totals since the cluster started."""
     load = scene.view.load
     if load is None:
@@ -59,17 +59,17 @@ def _figures(scene: Scene) -> list[_Figure]:
     return figures
 
 
-def paint_answers(scene: Scene, width: int, height: int) -> Frame:
+def paint_workload_totals(scene: Scene, width: int, height: int) -> Frame:
     """Draw the workload's totals side by side, in large digits if there is room."""
     frame = Frame(width, height)
-    figures = _figures(scene)
+    figures = _workload_totals(scene)
     if not figures:
         paint_centred(frame, Box(0, 0, width, height), height // 2, NO_WORKLOAD, "muted")
         return frame
     column_width = width // len(figures)
     digits = _large_digits(scene, figures, column_width - 4, height - 1)
     if not digits:
-        paint_legend(frame, height // 2, _one_line(figures, width))
+        paint_legend(frame, height // 2, _one_line_summary(figures, width))
         return frame
     digit_rows = len(digits[0])
     gap = 1 if digit_rows > 3 else 0
@@ -98,17 +98,17 @@ def _large_digits(scene: Scene, figures: list[_Figure], width: int, height: int)
     return []
 
 
-def _one_line(figures: list[_Figure], width: int) -> list[StyledText]:
-    def entry(figure: _Figure, caption: str) -> StyledText:
+def _one_line_summary(figures: list[_Figure], width: int) -> list[StyledText]:
+    def format_statistic(figure: _Figure, caption: str) -> StyledText:
         return [(" ".join(filter(None, (figure.value, figure.unit, caption))), figure.role)]
 
-    entries = [entry(figure, figure.captions[0]) for figure in figures]
+    entries = [format_statistic(figure, figure.captions[0]) for figure in figures]
     if sum(len(parts[0][0]) + 3 for parts in entries) - 3 <= width:
         return entries
-    return [entry(figure, figure.captions[-1]) for figure in figures]
+    return [format_statistic(figure, figure.captions[-1]) for figure in figures]
 
 
-def paint_kills(scene: Scene, width: int, height: int) -> Frame:
+def paint_kill_counts(scene: Scene, width: int, height: int) -> Frame:
     """Draw how often each node has been killed."""
     frame = Frame(width, height)
     kills = Counter(i.subject for i in scene.view.incidents if i.fault == "kill")

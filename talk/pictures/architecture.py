@@ -14,7 +14,7 @@ from random import Random
 from typing import Final
 
 from talk.pictures.tiles import has_half_blocks, paint_centred, paint_outline, paint_tile
-from tui.draw.cluster_drawing import Arrow, Drawing, draw_cluster
+from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
@@ -38,7 +38,7 @@ PEERS: Final = 24
 _CLIENTS, _NODE, _MASTER = "accent", "node.bg", "crown"
 
 
-class _Grid:
+class _GridPainter:
     """A painter for tiles and arrows on a grid of three rows."""
 
     def __init__(self, frame: Frame, scene: Scene, box: Box, dead_node: str) -> None:
@@ -63,20 +63,20 @@ class _Grid:
 
     def arrows(self, source: Box, targets: Sequence[Box], label: str, role: str = "accent") -> None:
         """Draw an arrow that leaves `source` on the right and branches to every target."""
-        start, end, y = source.right + 1, targets[0].x - 2, _middle(source)
-        rows = [_middle(target) for target in targets]
+        start, end, y = source.right + 1, targets[0].x - 2, _middle_y(source)
+        rows = [_middle_y(target) for target in targets]
         fork, top, bottom = end - 3, min(y, *rows), max(y, *rows)
         self.frame.text(start, y, "─" * (fork - start), role)
         for row in range(top, bottom + 1):
             ends = (row > top, row < bottom, row == y, row in rows)
-            self.frame.text(fork, row, _junction(*ends), role)
+            self.frame.text(fork, row, _junction_char(*ends), role)
         head = SETS[self.scene.glyphs].dead if role == "bad" else "▶"
         for row in rows:
             self.frame.text(fork + 1, row, f"──{head}", role, bold=True)
         if len(label) <= fork - start:
             paint_centred(self.frame, Box(start, y, fork - start, 1), y - 1, label, role)
 
-    def link(self, upper: Box, lower: Box, label: str, role: str) -> None:
+    def draw_vertical_link(self, upper: Box, lower: Box, label: str, role: str) -> None:
         """Draw a dashed vertical line between two tiles."""
         x = upper.x + upper.width // 2
         for y in range(upper.bottom, lower.y):
@@ -85,16 +85,16 @@ class _Grid:
             self.frame.text(x + 2, (upper.bottom + lower.y - 1) // 2, label, role)
 
 
-def _middle(box: Box) -> int:
+def _middle_y(box: Box) -> int:
     return box.y + box.height // 2
 
 
-def _junction(up: bool, down: bool, left: bool, right: bool) -> str:
+def _junction_char(up: bool, down: bool, left: bool, right: bool) -> str:
     """Return the box-drawing character that has arms in the given directions."""
     return " ───│╭╮┬│╰╯┴│├┤┼"[8 * up + 4 * down + 2 * left + right]
 
 
-def _paint_single(grid: _Grid) -> str:
+def _paint_single_node(grid: _GridPainter) -> str:
     clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
     supervisor = grid.cell(1, 3, 1)
     rooms = [grid.cell(2, 3, row) for row in range(3)]
@@ -109,30 +109,32 @@ def _paint_single(grid: _Grid) -> str:
     grid.tile(supervisor, "supervisor", fill=fill)
     for number, room in enumerate(rooms, 1):
         grid.tile(room, f"room {number}", fill=fill)
-    grid.arrows(clients, [machine._replace(y=clients.y, height=clients.height)], "", _flow(is_down))
+    grid.arrows(
+        clients, [machine._replace(y=clients.y, height=clients.height)], "", _arrow_style(is_down)
+    )
     grid.arrows(supervisor, rooms, "restarts", "faint" if is_down else "gossip")
     if is_down:
         return "The supervisor died with the machine."
     return "One process per room. A supervisor restarts a room that crashes."
 
 
-def _flow(is_broken: bool) -> str:
+def _arrow_style(is_broken: bool) -> str:
     return "bad" if is_broken else "accent"
 
 
-def _paint_master(grid: _Grid) -> str:
+def _paint_master(grid: _GridPainter) -> str:
     is_down = grid.down == "n1"
     clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
     master = grid.tile(grid.cell(1, 3, 1), "n1", "master", _MASTER)
     workers = [grid.tile(grid.cell(2, 3, row), f"n{row + 2}", "worker") for row in range(3)]
-    grid.arrows(clients, [master], "answers", _flow(is_down))
+    grid.arrows(clients, [master], "answers", _arrow_style(is_down))
     grid.arrows(master, workers, "routes", "thread" if is_down else "accent")
     if is_down:
         return "The master is a single point of failure."
     return "Every request goes through the master."
 
 
-def _paint_standby(grid: _Grid) -> str:
+def _paint_standby(grid: _GridPainter) -> str:
     has_failed_over = grid.down == "n1"
     clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
     master = grid.tile(grid.cell(1, 3, 0), "n1", "master", _MASTER)
@@ -143,13 +145,13 @@ def _paint_standby(grid: _Grid) -> str:
     grid.arrows(clients, [active], "answers")
     grid.arrows(active, workers, "routes")
     if has_failed_over:
-        grid.link(master, standby, "timeout", "bad")
+        grid.draw_vertical_link(master, standby, "timeout", "bad")
         return "Failover: the standby promotes itself after a timeout."
-    grid.link(master, standby, "heartbeat", "gossip")
+    grid.draw_vertical_link(master, standby, "heartbeat", "gossip")
     return "The standby takes over if the master is silent for too long."
 
 
-def _paint_sides(grid: _Grid, *, by_majority: bool) -> None:
+def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:
     """Draw a network split of two against three nodes, with clients on both sides."""
     half = (grid.box.width - 6) // 2
     wall = grid.box.x + grid.box.width // 2
@@ -168,23 +170,23 @@ def _paint_sides(grid: _Grid, *, by_majority: bool) -> None:
             role = "no quorum" if rejects else "follower"
             grid.tile(cells[2]._replace(x=x), name, role, "done.bg" if rejects else _NODE)
         reply, colour = ("“Try again”", "warn") if rejects else ("“Got it”", "good")
-        grid.frame.text(columns[1], _middle(clients), f"◀ {reply}", colour, bold=True)
-        grid.frame.text(columns[1], _middle(leader), f"{len(names)} of 5 nodes", "muted")
+        grid.frame.text(columns[1], _middle_y(clients), f"◀ {reply}", colour, bold=True)
+        grid.frame.text(columns[1], _middle_y(leader), f"{len(names)} of 5 nodes", "muted")
         if leader.y > clients.bottom:
             grid.frame.text(clients.x + width // 2, leader.y - 1, "▼", "accent")
 
 
-def _paint_split_brain(grid: _Grid) -> str:
-    _paint_sides(grid, by_majority=False)
+def _paint_split_brain(grid: _GridPainter) -> str:
+    _paint_network_split(grid, by_majority=False)
     return "Split brain: in a netsplit, both masters acknowledge writes."
 
 
-def _paint_majority(grid: _Grid) -> str:
-    _paint_sides(grid, by_majority=True)
+def _paint_majority(grid: _GridPainter) -> str:
+    _paint_network_split(grid, by_majority=True)
     return "Only the side with a majority (a quorum) acknowledges writes."
 
 
-def _paint_notes(grid: _Grid, notes: Sequence[tuple[str, str]]) -> Box:
+def _paint_notes(grid: _GridPainter, notes: Sequence[tuple[str, str]]) -> Box:
     """Draw terms and their explanations on the right side of the grid.
 
     Return the area to their left, which is reserved for a circular diagram.
@@ -203,7 +205,7 @@ def _paint_notes(grid: _Grid, notes: Sequence[tuple[str, str]]) -> Box:
     return Box(left, box.y, width, box.height)
 
 
-def _paint_ring(grid: _Grid) -> str:
+def _paint_ring(grid: _GridPainter) -> str:
     notes = (
         ("Gossip", "spreads the member list"),
         ("Hashing", "maps each key to 3 replicas"),
@@ -218,7 +220,7 @@ def _paint_ring(grid: _Grid) -> str:
         else NodeBox(name, name)
         for name in names
     )
-    drawing = Drawing(
+    drawing = ClusterDiagram(
         sides=(nodes,),
         arcs=(Arc("band"),) * 64,
         arrows=tuple(Arrow("n1", name, "", "accent", name == grid.down) for name in ("n3", "n4")),
@@ -229,7 +231,7 @@ def _paint_ring(grid: _Grid) -> str:
     return "No master: any node can take any request."
 
 
-def _paint_partial_views(grid: _Grid) -> str:
+def _paint_partial_views(grid: _GridPainter) -> str:
     notes = (
         ("Active view", "a few open connections"),
         ("Passive view", "spare peers, to replace a link"),
@@ -255,8 +257,8 @@ def _paint_partial_views(grid: _Grid) -> str:
     return "No full mesh: each node connects to only a few others."
 
 
-_PAINTERS: Final[dict[str, Callable[[_Grid], str]]] = {
-    "single": _paint_single,
+_PAINTERS: Final[dict[str, Callable[[_GridPainter], str]]] = {
+    "single": _paint_single_node,
     "master": _paint_master,
     "standby": _paint_standby,
     "split-brain": _paint_split_brain,
@@ -281,7 +283,7 @@ def paint_architecture(
     strip_gap = 1 if height >= 14 else 0
     margin = max(0, width - 100) // 2
     box = Box(margin, 0, width - 2 * margin, height - 2 - gap - strip_gap)
-    sentence = _PAINTERS[architecture](_Grid(frame, scene, box, dead_node))
+    sentence = _PAINTERS[architecture](_GridPainter(frame, scene, box, dead_node))
     paint_centred(frame, box, box.bottom + gap, sentence, "title", bold=True)
     _paint_strip(frame, height - 1, "standby" if architecture == "split-brain" else architecture)
     return frame

@@ -79,12 +79,12 @@ def render_large_text(text: str, width: int, height: int) -> list[str] | None:
     if not words or any(char not in _LETTERS for word in words for char in word):
         return None
     for columns, rows, max_rows, draw in (
-        (2, HEIGHT, height // 2, _full_blocks),
-        (1, (HEIGHT + 1) // 2, height, _half_blocks),
+        (2, HEIGHT, height // 2, _render_full_blocks),
+        (1, (HEIGHT + 1) // 2, height, _render_half_blocks),
     ):
         lines = _wrap_balanced(words, width // columns)
         if lines is not None and len(lines) * (rows + 1) - 1 <= max_rows:
-            drawn = [draw(_pixels(line)) for line in lines]
+            drawn = [draw(_text_bitmap(line)) for line in lines]
             return [
                 row
                 for index, line_rows in enumerate(drawn)
@@ -93,26 +93,26 @@ def render_large_text(text: str, width: int, height: int) -> list[str] | None:
     return None
 
 
-def _wrap_balanced(words: list[str], pixels: int) -> list[str] | None:
+def _wrap_balanced(words: list[str], width_px: int) -> list[str] | None:
     """Wrap words into the fewest lines, with balanced lengths. Return None if a single word is too
     wide.
     """
-    if any(_pixel_width(word) > pixels for word in words):
+    if any(_pixel_width(word) > width_px for word in words):
         return None
-    count = len(_wrap_greedy(words, pixels))
-    narrow = next(p for p in range(1, pixels + 1) if _fits(words, p, count))
+    count = len(_wrap_greedy(words, width_px))
+    narrow = next(p for p in range(1, width_px + 1) if _fits(words, p, count))
     return _wrap_greedy(words, narrow)
 
 
-def _fits(words: list[str], pixels: int, count: int) -> bool:
-    return max(map(_pixel_width, words)) <= pixels and len(_wrap_greedy(words, pixels)) <= count
+def _fits(words: list[str], width_px: int, count: int) -> bool:
+    return max(map(_pixel_width, words)) <= width_px and len(_wrap_greedy(words, width_px)) <= count
 
 
-def _wrap_greedy(words: list[str], pixels: int) -> list[str]:
+def _wrap_greedy(words: list[str], width_px: int) -> list[str]:
     lines = [words[0]]
     for word in words[1:]:
         longer = f"{lines[-1]} {word}"
-        if _pixel_width(longer) <= pixels:
+        if _pixel_width(longer) <= width_px:
             lines[-1] = longer
         else:
             lines.append(word)
@@ -120,10 +120,10 @@ def _wrap_greedy(words: list[str], pixels: int) -> list[str]:
 
 
 def _pixel_width(text: str) -> int:
-    return max(map(len, _pixels(text)))
+    return max(map(len, _text_bitmap(text)))
 
 
-def _pixels(line: str) -> list[str]:
+def _text_bitmap(line: str) -> list[str]:
     """Return the bitmap of a line as five equally long rows of `#` and spaces."""
     rows = [""] * HEIGHT
     for char in line:
@@ -132,12 +132,12 @@ def _pixels(line: str) -> list[str]:
     return [row[:-1].replace(".", " ") for row in rows]
 
 
-def _full_blocks(pixels: list[str]) -> list[str]:
+def _render_full_blocks(pixels: list[str]) -> list[str]:
     """Render a bitmap with two cells per pixel, which makes the pixels roughly square."""
     return ["".join("██" if dot == "#" else "  " for dot in row) for row in pixels]
 
 
-def _half_blocks(pixels: list[str]) -> list[str]:
+def _render_half_blocks(pixels: list[str]) -> list[str]:
     """Convert a bitmap to block characters. Each terminal cell displays two pixels, one above the
     other.
     """

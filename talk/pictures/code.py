@@ -18,7 +18,7 @@ PLAIN: Final = "joining"
 
 
 @lru_cache(maxsize=256)
-def highlighted(lines: tuple[str, ...], language: str) -> tuple[StyledText, ...]:
+def highlight_syntax(lines: tuple[str, ...], language: str) -> tuple[StyledText, ...]:
     """Split source lines into (text, role) spans. `language` is a language name or a file
     extension.
     """

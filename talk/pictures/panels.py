@@ -15,15 +15,15 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, choose_lanes, paint_diagram
 from tui.screens.panels.cluster_picture import legend, paint_border, paint_picture, summarise
-from tui.screens.panels.followed import playing_rows, shown_arrows
+from tui.screens.panels.followed import shown_arrows, trace_replay_progress
 from tui.screens.panels.matrix_tiles import paint_matrix_panel
-from tui.screens.panels.ring_state import key_location
-from tui.screens.panels.stages import shown_incident, stages_of
+from tui.screens.panels.ring_state import followed_key_location
+from tui.screens.panels.stages import displayed_incident, incident_stages
 from tui.screens.recovery.chart import paint_chart
 from tui.screens.recovery.panel import paint_incident_panel
 from tui.status.state.masters import architecture_of
-from tui.status.stories.sequence import sequence_of
-from tui.status.stories.story_text import title
+from tui.status.stories.sequence import sequence_diagram_of
+from tui.status.stories.story_text import trace_title
 
 STAGES_ROWS: Final = 5
 """Height of the panel with the strip of recovery stages, in rows."""
@@ -43,7 +43,7 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     box, summary = Box(0, 0, width, height), summarise(scene)
     location, arrows = None, ()
     if architecture_of(scene.view) == "masterless":
-        location = key_location(scene)
+        location = followed_key_location(scene)
         arrows = tuple(
             Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene)
         )
@@ -78,44 +78,44 @@ def paint_membership(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def paint_sequence(scene: Scene, width: int, height: int) -> Frame:
+def paint_sequence_diagram(scene: Scene, width: int, height: int) -> Frame:
     """Draw a sequence diagram of the trace that is being replayed. If there is no trace, or the
     trace is only a probe, draw a placeholder message instead.
     """
     frame = Frame(width, height)
     box = Box(0, 0, width, height)
-    story, played = playing_rows(scene)
+    story, played = trace_replay_progress(scene)
     if story is None or story.subject == "exchange":
         paint_centred(frame, paint_panel(frame, box, "Messages"), height // 2, NO_TRACE, "muted")
         return frame
     subtitle = "slowed down" if scene.motion else ""
     inner = paint_panel(
-        frame, box, "Messages", subtitle=subtitle, status=[title(story)], status_role="accent"
+        frame, box, "Messages", subtitle=subtitle, status=[trace_title(story)], status_role="accent"
     )
-    diagram = sequence_of(story, scene.view)
+    diagram = sequence_diagram_of(story, scene.view)
     last_step = max((i for i, row in enumerate(diagram.rows) if row.role != "muted"), default=0)
     style = DiagramStyle(min(played - 1, last_step), played=played, ascii=scene.glyphs == "ascii")
     paint_diagram(frame, inner, diagram, choose_lanes(scene, diagram, inner.width), style)
     return frame
 
 
-def paint_stages(scene: Scene, width: int, height: int) -> Frame:
+def paint_recovery_stages(scene: Scene, width: int, height: int) -> Frame:
     """Draw a summary row of the recovery stages of the latest incident."""
     frame = Frame(width, height)
     rows = min(height, STAGES_ROWS)
     box = Box(0, (height - rows) // 2, width, rows)
-    paint_incident_panel(frame, scene, box, shown_incident(scene), tab=None)
+    paint_incident_panel(frame, scene, box, displayed_incident(scene), tab=None)
     return frame
 
 
-def paint_recovery(scene: Scene, width: int, height: int) -> Frame:
+def paint_recovery_timeline(scene: Scene, width: int, height: int) -> Frame:
     """Draw a timeline of the recovery stages. If there is enough room, also draw a summary row
     above the timeline.
     """
-    incident = shown_incident(scene)
-    stages = stages_of(scene, incident)
+    incident = displayed_incident(scene)
+    stages = incident_stages(scene, incident)
     if height < CHART_ROWS_MIN:
-        return paint_stages(scene, width, height)
+        return paint_recovery_stages(scene, width, height)
     frame = Frame(width, height)
     box = Box(0, 0, width, height)
     if width >= STRIP_WIDTH_MIN and height >= STAGES_ROWS + len(stages) + 3:

@@ -13,7 +13,7 @@ from tui.draw.svg import TextRun
 from tui.draw.themes import Palette
 
 
-class Painted(Protocol):
+class TalkDisplay(Protocol):
     """The interface through which the web pages read what the talk currently displays."""
 
     @property

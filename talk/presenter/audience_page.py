@@ -18,11 +18,11 @@ from collections.abc import Callable
 from time import monotonic
 from typing import Final
 
-from talk.pictures.svg import Painted, SvgUpdate, encode_update
+from talk.pictures.svg import SvgUpdate, TalkDisplay, encode_update
 from tui.draw.frame import Frame
 from tui.draw.svg import background, runs
 from tui.draw.themes import Theme
-from tui.web.dashboard_page import ConnectedViewer, SiteProcess
+from tui.web.dashboard_page import ConnectedViewer, WebServerProcess
 from tui.web.options import LOOPBACK, SiteOptions, url_host
 
 PICTURES_HZ: Final = 10
@@ -35,12 +35,12 @@ class AudiencePage:
     """The audience page that `talk --serve` provides."""
 
     def __init__(
-        self, stage: Painted, host: str, port: int, clock: Callable[[], float] = monotonic
+        self, stage: TalkDisplay, host: str, port: int, clock: Callable[[], float] = monotonic
     ) -> None:
         self._stage = stage
         self._clock = clock
         self._host = host
-        self._server = SiteProcess(
+        self._server = WebServerProcess(
             SiteOptions(port, host, "talk"),
             lambda connection, _acts: self._accept(connection),
             "talk.presenter.audience_server",
@@ -70,7 +70,7 @@ class AudiencePage:
         """Start the server process and wait until it's listening. Raise `ServeError` on failure."""
         await self._server.start()
 
-    def changed(self) -> None:
+    def send_current_screen(self) -> None:
         """Send the current screen to the audience's web page.
 
         Nothing is sent if the screen is unchanged or the previous update was too recent. The talk's

@@ -16,7 +16,7 @@ from typing import Final
 from cluster.undecodable import UNDECODABLE
 from talk.pictures.svg import UPDATE_BYTES_MAX, SvgCanvas, update_decoder
 from tui.web.options import PERMISSION_READ, SiteOptions
-from tui.web.site import OpenPage, Site, run
+from tui.web.site import Site, ViewerConnection, run
 
 VIEWS_MAX: Final = 200
 """Maximum number of concurrent viewers. Each uses about 50 KB in this process."""
@@ -41,7 +41,7 @@ class AudienceSite(Site):
         if self._reader_task is not None:
             self._reader_task.cancel()
 
-    async def receive(self, page: OpenPage) -> None:
+    async def receive(self, page: ViewerConnection) -> None:
         if self._reader_task is None:
             canvas = self.picture = SvgCanvas()
             self._reader_task = asyncio.create_task(self._read_pictures(canvas), name="picture")
@@ -67,7 +67,7 @@ class AudienceSite(Site):
                 if size > UPDATE_BYTES_MAX:
                     break
                 canvas.apply(update_decoder.decode(await reader.readexactly(size)))
-                self.changed()
+                self.notify_viewers()
         except (asyncio.IncompleteReadError, ConnectionError, *UNDECODABLE):
             pass
         finally:

@@ -19,7 +19,7 @@ from talk.deck.model import (
     Step,
     Wait,
 )
-from talk.presenter.follower import PerformanceFollower, StepTiming
+from talk.presenter.follower import StepTiming, TalkTimingTracker
 from talk.presenter.model import LineState, StepLine
 from talk.stage.director import CueRun, Director
 from tui.view.format import duration, number
@@ -51,8 +51,8 @@ def describe_diagram(diagram: Diagram) -> str:
     return f"{diagram.kind} {diagram.subject}".rstrip()
 
 
-def step_lines(
-    director: Director, follower: PerformanceFollower, now: int, slowdown: float
+def cue_status_lines(
+    director: Director, follower: TalkTimingTracker, now: int, slowdown: float
 ) -> list[StepLine]:
     """Return a status line for each step of the current slide's cues. `now` is the cluster's clock."""
     result: list[StepLine] = []
@@ -60,21 +60,21 @@ def step_lines(
     for place, run in enumerate(director.runs):
         timing = follower.steps[place] if place < len(follower.steps) else {}
         for index, step in enumerate(run.cue.steps):
-            line = _step_line(run, index, step, timing.get(index), now, slowdown)
+            line = _step_status_line(run, index, step, timing.get(index), now, slowdown)
             if line.state == "then" and not run.has_ended:
-                line = _upcoming_line(director, run, index, step, first=not ahead)
+                line = _upcoming_step_line(director, run, index, step, first=not ahead)
                 ahead = True
             result.append(line)
     return result[:CUES_MAX]
 
 
-def _upcoming_line(
+def _upcoming_step_line(
     director: Director, run: CueRun, index: int, step: Step, *, first: bool
 ) -> StepLine:
     state: LineState = "next" if first else "then"
     if run.state == "pending" and index == 0:
         return StepLine(
-            state, describe_step(step), describe_trigger(run.cue, returning=director.came_back)
+            state, describe_step(step), describe_trigger(run.cue, is_revisit=director.is_revisit)
         )
     return StepLine(
         state,
@@ -87,9 +87,9 @@ def _describe_timeout(step: Step) -> str:
     return f"within {number(step.within_us / 1e6)} s" if isinstance(step, Wait) else ""
 
 
-def describe_trigger(cue: Cue, *, returning: bool) -> str:
+def describe_trigger(cue: Cue, *, is_revisit: bool) -> str:
     trigger = cue.trigger
-    if returning or trigger.kind == "key":
+    if is_revisit or trigger.kind == "key":
         return "press space"
     if trigger.kind == "after":
         return f"{number(trigger.delay_us / 1e6)} s after the slide is entered"
@@ -98,7 +98,7 @@ def describe_trigger(cue: Cue, *, returning: bool) -> str:
     return "on entering the slide"
 
 
-def _step_line(
+def _step_status_line(
     run: CueRun, index: int, step: Step, timing: StepTiming | None, now: int, slowdown: float
 ) -> StepLine:
     """Return the line that the presenter view shows for one step of a slide's script.
@@ -112,7 +112,7 @@ def _step_line(
             "skipped" if run.has_ended else "then", text, "not run" if run.has_ended else ""
         )
     if index < run.at:
-        return _finished_line(
+        return _finished_step_line(
             step, text, started_s, timing.took_us if timing is not None else 0, slowdown
         )
     match run.state:
@@ -131,7 +131,7 @@ def _step_line(
             return StepLine("now", text, duration(max(0, now - run.step_began)), started_s)
 
 
-def _finished_line(
+def _finished_step_line(
     step: Step, text: str, started_s: float, duration_us: int, slowdown: float
 ) -> StepLine:
     match step:
@@ -185,7 +185,7 @@ def describe_space_key(director: Director) -> str:
     if director.step < director.slide.steps:
         return f"reveal: {_first_revealed_line(director.slide, director.step + 1)}"
     for run in runs:
-        if run.state == "pending" and (director.came_back or run.cue.trigger.kind == "key"):
+        if run.state == "pending" and (director.is_revisit or run.cue.trigger.kind == "key"):
             steps = run.cue.steps
             return f"run: {_describe_next_action(steps)}" if steps else "start a cue"
     for run in runs:

@@ -24,7 +24,7 @@ class StepTiming(Struct, frozen=True):
     """
 
 
-class PerformanceFollower:
+class TalkTimingTracker:
     """Tracks how long the slides, cue steps and cluster startups of a performance take.
 
     The timer starts when the second slide is entered, because the title slide is displayed while
@@ -99,9 +99,9 @@ class PerformanceFollower:
             self._preparing_since_s = None
 
     def _track_steps(
-        self, number: int, before: CueRun | None, run: CueRun, now_us: int, now_s: float
+        self, cue_index: int, before: CueRun | None, run: CueRun, now_us: int, now_s: float
     ) -> None:
-        steps = self.steps[number]
+        steps = self.steps[cue_index]
         if run.state == "pending":
             steps.clear()
             return

@@ -19,7 +19,7 @@ _KEY_PRESS: Final = re.compile(
 )
 
 
-def split_key_presses(paragraph: str) -> tuple[str, ...]:
+def split_speech_and_key_presses(paragraph: str) -> tuple[str, ...]:
     """Split a paragraph into alternating spoken text and key presses. In the result, the spoken
     text is at even indexes and the key presses are at odd indexes.
     """
@@ -36,12 +36,14 @@ def wrap_note(paragraph: str, width: int) -> list[StyledText]:
     only if it is too wide for one line.
     """
     words: list[tuple[str, str]] = []
-    for index, part in enumerate(split_key_presses(paragraph)):
+    for index, part in enumerate(split_speech_and_key_presses(paragraph)):
         if index % 2 and text_width(part) + 2 <= width:
             words.append((f" {part} ", KEY_ROLE))
         else:
             role = KEY_ROLE if index % 2 else "title"
-            words += [(piece, role) for word in part.split() for piece in _pieces(word, width)]
+            words += [
+                (piece, role) for word in part.split() for piece in _split_long_word(word, width)
+            ]
     lines: list[StyledText] = []
     used = width
     for text, role in words:
@@ -54,7 +56,7 @@ def wrap_note(paragraph: str, width: int) -> list[StyledText]:
     return lines
 
 
-def _pieces(word: str, width: int) -> list[str]:
+def _split_long_word(word: str, width: int) -> list[str]:
     """Break a word that is wider than `width` cells."""
     pieces: list[str] = []
     while word:

@@ -58,7 +58,7 @@ CardKind = Literal["walked", "question", "appendix", "still"]
 Against = Literal["plan", "rehearsal", ""]
 
 
-class SlideCard(Struct, frozen=True):
+class SlideOverviewEntry(Struct, frozen=True):
     """One slide's entry in the slide overview."""
 
     number: int
@@ -80,7 +80,7 @@ class Programme(Struct, frozen=True, tag="programme"):
     """The deck outline, which is sent once to each presenter view."""
 
     title: str
-    cards: tuple[SlideCard, ...]
+    cards: tuple[SlideOverviewEntry, ...]
     total_s: float
     rehearsals: int
     """Number of rehearsals that have saved timings."""

@@ -22,17 +22,17 @@ import msgspec
 from aiohttp import WSCloseCode, WSMsgType, web
 
 from cluster.undecodable import UNDECODABLE
-from talk.pictures.svg import Painted
-from talk.presenter.follower import PerformanceFollower
+from talk.pictures.svg import TalkDisplay
+from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import KEY_MESSAGE_BYTES_MAX, PresenterKey, StageKeys, decode_key
 from talk.presenter.state import presenter_moment
-from talk.presenter.timing import build_programme
+from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.performance import Performance
 from tui.draw.frame import Frame
-from tui.draw.svg import svg
+from tui.draw.svg import frame_to_svg
 from tui.web.options import url_host
-from tui.web.site import LatestText, OpenPage, Site
+from tui.web.site import LatestText, Site, ViewerConnection
 
 VIEWS_MAX: Final = 8
 """Maximum number of connected presenter views. Each adds about 0.1 ms per snapshot to the stage's
@@ -102,7 +102,7 @@ class NotesSite(Site):
 
     def app(self) -> web.Application:
         app = super().app()
-        app.router.add_get("/stage.svg", self._stage_picture)
+        app.router.add_get("/stage.svg", self._serve_slide_svg)
         return app
 
     async def start(self, port: int) -> None:
@@ -130,7 +130,7 @@ class NotesSite(Site):
 
     def publish(self, text: str) -> None:
         self._moment.put(text)
-        self.changed()
+        self.notify_viewers()
 
     async def stop(self) -> None:
         runner, self._runner = self._runner, None
@@ -162,7 +162,7 @@ class NotesSite(Site):
         self._authenticated.add(request.protocol)
         return admitted
 
-    async def _stage_picture(self, request: web.Request) -> web.Response:
+    async def _serve_slide_svg(self, request: web.Request) -> web.Response:
         self.admit(request)
         text = self._stage()
         if not text:
@@ -174,11 +174,11 @@ class NotesSite(Site):
         }
         return web.Response(text=text, content_type="image/svg+xml", headers=headers)
 
-    async def attend(self, page: OpenPage, request: web.Request) -> None:
+    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
         await page.line.send_str(self._initial_message)
         await super().attend(page, request)
 
-    async def receive(self, page: OpenPage) -> None:
+    async def receive(self, page: ViewerConnection) -> None:
         """Forward key presses from a presenter view to the talk. Disconnect the view if it sends an
         invalid message or sends messages too quickly.
         """
@@ -216,7 +216,7 @@ MACHINE_S: Final = 5.0
 BATTERIES: Final = Path("/sys/class/power_supply")
 
 
-class Notes:
+class PresenterViewServer:
     """The presenter view server for one performance."""
 
     def __init__(
@@ -225,7 +225,7 @@ class Notes:
         keys: StageKeys,
         timings: TalkTimings = UNKNOWN,
         clock: Callable[[], float] = monotonic,
-        stage: Painted | None = None,
+        stage: TalkDisplay | None = None,
     ) -> None:
         self._performance = performance
         self._stage = stage
@@ -233,8 +233,8 @@ class Notes:
         self._keys = keys
         self._timings = timings
         self._clock = clock
-        self._programme = build_programme(performance.deck, timings)
-        self.follower = PerformanceFollower(len(performance.deck.slides))
+        self._programme = build_deck_outline(performance.deck, timings)
+        self.follower = TalkTimingTracker(len(performance.deck.slides))
         self._site: NotesSite | None = None
         self._address = ""
         self._snapshot_s = -1.0
@@ -247,19 +247,19 @@ class Notes:
         return self._address
 
     @property
-    def views(self) -> int:
+    def viewer_count(self) -> int:
         return len(self._site.pages) if self._site is not None else 0
 
     async def start(self, host: str, port: int) -> None:
         """Start the server with a new token. Raise `NotesError` on failure."""
         token = generate_token()
         first = msgspec.json.encode(self._programme).decode()
-        site = NotesSite(host, token, first, self._forward_key, self._stage_svg)
+        site = NotesSite(host, token, first, self._forward_key_press, self._stage_svg)
         await site.start(port)
         self._site = site
         self._address = f"http://{url_host(host)}:{site.port}/notes?token={token}"
 
-    def changed(self) -> None:
+    def update_timers(self) -> None:
         """Update the talk's timers. If an update is due, also send the talk's state to the
         presenter views.
 
@@ -267,14 +267,14 @@ class Notes:
         """
         performance, now_s = self._performance, self._clock()
         self.follower.observe(performance.director, performance.backend.now, now_s)
-        if self.views and now_s - self._snapshot_s >= 1 / MOMENTS_HZ:
+        if self.viewer_count and now_s - self._snapshot_s >= 1 / MOMENTS_HZ:
             self._snapshot_s = now_s
             self._send(now_s)
 
     def reload_deck(self) -> None:
         """Update the presenter views after the performance has switched to an edited deck."""
         deck = self._performance.deck
-        self._programme = build_programme(deck, self._timings)
+        self._programme = build_deck_outline(deck, self._timings)
         count = len(deck.slides)
         self.follower.spent = (self.follower.spent + [0.0] * count)[:count]
         self.follower.first = min(self.follower.first, count - 1)
@@ -301,7 +301,7 @@ class Notes:
             self._text = text
             self._site.publish(text.decode())
 
-    def _forward_key(self, key: PresenterKey) -> None:
+    def _forward_key_press(self, key: PresenterKey) -> None:
         self._keys.press(key.command, key.slide)
         self._snapshot_s = -1.0
 
@@ -314,7 +314,7 @@ class Notes:
         if not frame.width or self._stage is None:
             return ""
         if self._svg_cache is None or self._svg_cache[0] is not frame:
-            self._svg_cache = (frame, svg(frame, self._stage.palette))
+            self._svg_cache = (frame, frame_to_svg(frame, self._stage.palette))
         return self._svg_cache[1]
 
     def _cached_machine_load(self, now_s: float) -> str:

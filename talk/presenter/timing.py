@@ -12,17 +12,17 @@ from typing import Final
 
 from talk.deck.model import Deck, Slide
 from talk.deck.titles import slide_title
-from talk.presenter.follower import PerformanceFollower
-from talk.presenter.model import Against, CardKind, Programme, SlideCard, TalkClocks
+from talk.presenter.follower import TalkTimingTracker
+from talk.presenter.model import Against, CardKind, Programme, SlideOverviewEntry, TalkClocks
 from talk.rehearsal import TalkTimings, slide_names
 
 ALPHABET: Final = "abcdefghijklmnopqrstuvwxyz"
 
 
-def build_programme(deck: Deck, timings: TalkTimings) -> Programme:
+def build_deck_outline(deck: Deck, timings: TalkTimings) -> Programme:
     plans = _planned_seconds(deck)
     unique_names = slide_names(deck.slides)
-    cards: list[SlideCard] = []
+    cards: list[SlideOverviewEntry] = []
     stage = 0
     answers: dict[int, int] = {}
     for place, slide in enumerate(deck.slides):
@@ -34,9 +34,9 @@ def build_programme(deck: Deck, timings: TalkTimings) -> Programme:
             more = answers[slide.question] = answers.get(slide.question, 0) + 1
             label = str(slide.question) + (ALPHABET[more - 1] if 1 < more <= len(ALPHABET) else "")
         live = bool(slide.diagrams)
-        usual = timings.median_seconds(unique_names[place])
+        usual = timings.median_slide_seconds(unique_names[place])
         cards.append(
-            SlideCard(
+            SlideOverviewEntry(
                 slide.number,
                 slide_title(slide),
                 _card_kind(slide),
@@ -73,30 +73,30 @@ def _planned_seconds(deck: Deck) -> list[float]:
     return plans
 
 
-def talk_clocks(
-    programme: Programme, slide_index: int, follower: PerformanceFollower, now_s: float
+def compute_talk_pace(
+    outline: Programme, slide_index: int, tracker: TalkTimingTracker, now_s: float
 ) -> TalkClocks:
     """Compare the elapsed time with the plan or, if available, with earlier rehearsals."""
-    elapsed = follower.elapsed(now_s)
-    card = programme.cards[max(0, slide_index)]
-    against: Against = "" if not follower.running or card.kind != "walked" else "plan"
-    if against and programme.rehearsals and card.usual_s is not None:
+    elapsed = tracker.elapsed(now_s)
+    card = outline.cards[max(0, slide_index)]
+    against: Against = "" if not tracker.running or card.kind != "walked" else "plan"
+    if against and outline.rehearsals and card.usual_s is not None:
         against = "rehearsal"
     # Slides that were skipped by starting later don't put the speaker ahead of schedule.
-    first = max(1, min(follower.first, slide_index))
-    skipped = sum(card.plan_s for card in programme.cards[:first])
-    total = max(0.0, programme.total_s - skipped)
+    first = max(1, min(tracker.first, slide_index))
+    skipped = sum(card.plan_s for card in outline.cards[:first])
+    total = max(0.0, outline.total_s - skipped)
     before, here = 0.0, 0.0
-    for other in programme.cards[first : slide_index + 1]:
+    for other in outline.cards[first : slide_index + 1]:
         if other.kind == "walked":
             before += here
             here = _expected_seconds(other, against)
-    if against == "plan" and not programme.total_s:
+    if against == "plan" and not outline.total_s:
         against = ""
     behind = max(0.0, elapsed - before - here) - max(0.0, before - elapsed)
-    spent = follower.spent[max(0, slide_index)]
-    length = max(total, sum(card.plan_s for card in programme.cards[first:]))
-    done = _completed_seconds(programme.cards, first, slide_index, spent)
+    spent = tracker.spent[max(0, slide_index)]
+    length = max(total, sum(card.plan_s for card in outline.cards[first:]))
+    done = _schedule_progress_s(outline.cards, first, slide_index, spent)
     return TalkClocks(
         elapsed_s=int(elapsed),
         total_s=int(total),
@@ -106,25 +106,25 @@ def talk_clocks(
         baseline=against,
         time_share=min(1.0, elapsed / length) if length else 0.0,
         plan_share=min(1.0, done / length) if length else 0.0,
-        running=follower.running,
+        running=tracker.running,
     )
 
 
-def _expected_seconds(card: SlideCard, baseline: Against) -> float:
+def _expected_seconds(card: SlideOverviewEntry, baseline: Against) -> float:
     if baseline == "rehearsal" and card.usual_s is not None:
         return card.usual_s
     return card.plan_s
 
 
-def _completed_seconds(
-    cards: Sequence[SlideCard], first: int, slide_index: int, spent: float
+def _schedule_progress_s(
+    cards: Sequence[SlideOverviewEntry], first_index: int, slide_index: int, spent_s: float
 ) -> float:
     """Return how far the talk has progressed through its schedule, in seconds.
 
     The result is the sum of two parts. The first is the planned time of the earlier slides,
-    starting at index `first`. The second is the time spent on the current slide, which counts only
+    starting at index `first_index`. The second is the time spent on the current slide, which counts only
     up to that slide's planned time.
     """
-    before = sum(card.plan_s for card in cards[first:slide_index])
+    before = sum(card.plan_s for card in cards[first_index:slide_index])
     card = cards[max(0, slide_index)]
-    return before + min(spent, card.plan_s)
+    return before + min(spent_s, card.plan_s)

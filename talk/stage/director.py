@@ -36,7 +36,7 @@ from talk.deck.model import (
     Wait,
     is_in_main_sequence,
 )
-from talk.deck.versions import has_same_demo, matching_slide
+from talk.deck.versions import has_same_live_content, matching_slide_index
 from talk.stage.claims import describe_predicate, retarget_predicate
 
 # --- inputs and commands ---------------------------------------------------------------------------
@@ -70,7 +70,7 @@ class StageMoment(Struct, frozen=True):
         if not self.paused_at:
             return self.paused_at is not None
         ahead = next((step for step in run.cue.steps[run.at :] if isinstance(step, Act)), None)
-        return ahead is not None and ahead.words == self.paused_at
+        return ahead is not None and ahead.command_text == self.paused_at
 
 
 class Prepare(Struct, frozen=True, tag="prepare"):
@@ -158,7 +158,7 @@ class CueRun(Struct, frozen=True):
         return self.state in OVER
 
     @property
-    def only_shows(self) -> bool:
+    def has_only_display_steps_left(self) -> bool:
         """Whether the cue is paused for a key press and has only display changes left to make.
 
         Such a cue can no longer affect the cluster, so the checks for the end of the slide (`at
@@ -241,19 +241,19 @@ class Director:
         return self.deck.slides[max(0, self.place)]
 
     @property
-    def total(self) -> int:
+    def last_main_slide_number(self) -> int:
         """The number of the last slide in the main sequence."""
         numbers = (slide.number for slide in self.deck.slides if is_in_main_sequence(slide))
         return max(numbers, default=len(self.deck.slides))
 
     @property
-    def part(self) -> int:
+    def part_number(self) -> int:
         """The number of the current part of the talk, counted from 1, or 0 before the first part."""
         return sum(bool(slide.part) for slide in self.deck.slides[: self.place + 1])
 
     @property
     def next_slide(self) -> Slide | None:
-        place = self._next_index() if self.place >= 0 else 0
+        place = self._next_slide_index() if self.place >= 0 else 0
         return self.deck.slides[place] if place is not None else None
 
     @property
@@ -269,13 +269,13 @@ class Director:
         return ""
 
     @property
-    def came_back(self) -> bool:
+    def is_revisit(self) -> bool:
         """Whether the presenter has navigated back to this slide. In that case, the slide's scripts
         start only on a key press.
         """
         return self._revisited
 
-    def waits_for(self) -> Waits:
+    def wait_reason(self) -> Waits:
         """Return what the talk is waiting for: a key press, a running script (cue) or the cluster.
 
         A talk that has ended waits for nothing.
@@ -291,7 +291,7 @@ class Director:
             return "key"
         if any(run.state == "pending" and run.cue.trigger.kind == "key" for run in self.runs):
             return "key"
-        return "end" if self._next_index() is None else "key"
+        return "end" if self._next_slide_index() is None else "key"
 
     def _starts_automatically(self, run: CueRun) -> bool:
         """Return whether a pending cue will start automatically, on entry or after a delay."""
@@ -300,7 +300,7 @@ class Director:
 
     # --- key presses -----------------------------------------------------------------------------
 
-    def go_to(
+    def go_to_slide(
         self, slide_index: int, moment: StageMoment, *, returning: bool = False
     ) -> list[Order]:
         """Open the slide at index `slide_index`. If `returning` is set, reveal all its text and make its cues
@@ -308,13 +308,13 @@ class Director:
         """
         if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
-        return self._collect_orders(
+        return self._collect_commands(
             lambda: self._open_slide(slide_index, moment, returning=returning, fresh=False)
         )
 
     def restart_slide(self, moment: StageMoment) -> list[Order]:
         """Restart the current slide on a new cluster."""
-        return self._collect_orders(
+        return self._collect_commands(
             lambda: self._open_slide(self.place, moment, returning=False, fresh=True)
         )
 
@@ -326,16 +326,16 @@ class Director:
         """
         old, step = self.slide, self.step
         if self._return_index is not None:
-            self._return_index = matching_slide(self.deck, self._return_index, deck)
+            self._return_index = matching_slide_index(self.deck, self._return_index, deck)
         self.deck, self.place = deck, slide_index
-        if not has_same_demo(old, self.slide):
+        if not has_same_live_content(old, self.slide):
             self._open_slide(
                 slide_index, moment, returning=False, fresh=self.dirty and not self.slide.is_static
             )
         self.step = self.slide.steps if step == old.steps else min(step, self.slide.steps)
-        return self._collect_orders(lambda: None)
+        return self._collect_commands(lambda: None)
 
-    def forward(self, moment: StageMoment) -> list[Order]:
+    def step_forward(self, moment: StageMoment) -> list[Order]:
         """Advance the talk by one step. Do the first of these that is possible:
 
         - Resume a script (cue) that is waiting for a key press.
@@ -343,11 +343,11 @@ class Director:
         - Start the next script.
         - Open the next slide.
         """
-        return self._collect_orders(lambda: self._forward(moment))
+        return self._collect_commands(lambda: self._forward(moment))
 
-    def backward(self, moment: StageMoment) -> list[Order]:
+    def step_backward(self, moment: StageMoment) -> list[Order]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
-        return self._collect_orders(lambda: self._backward(moment))
+        return self._collect_commands(lambda: self._step_backward(moment))
 
     def _forward(self, moment: StageMoment) -> None:
         self.notice = ""
@@ -362,19 +362,19 @@ class Director:
             self._advance_cue(holding, moment)
         elif self.step < self.slide.steps:
             self.step += 1
-        elif (pending := self._next_key_cue()) is not None:
+        elif (pending := self._next_keypress_cue_index()) is not None:
             self._start_cue(pending, moment)
         elif (busy := self._find_cue("running", "waiting", "late")) is not None:
-            self._request_skip(busy, moment)
+            self._request_cue_skip(busy, moment)
         else:
-            following = self._next_index()
+            following = self._next_slide_index()
             if following is None:
                 self.notice = AT_LAST_SLIDE
             else:
                 returns = following == self._return_index and not is_in_main_sequence(self.slide)
                 self._open_slide(following, moment, returning=returns, fresh=False)
 
-    def _request_skip(self, run: int, moment: StageMoment) -> None:
+    def _request_cue_skip(self, cue_index: int, moment: StageMoment) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
         skips the cue.
         """
@@ -386,10 +386,10 @@ class Director:
             self.notice = SKIP_WARNING
             return
         self._skip_warned_at = None
-        self._end_cue(run, "skipped", moment)
+        self._end_cue(cue_index, "skipped", moment)
         self._forward(moment)
 
-    def _backward(self, moment: StageMoment) -> None:
+    def _step_backward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.step > 0:
             self.step -= 1
@@ -406,7 +406,7 @@ class Director:
         else:
             self.notice = AT_FIRST_SLIDE
 
-    def _next_index(self) -> int | None:
+    def _next_slide_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
 
         A slide that answers an audience question leads to the next slide for the same question, if
@@ -430,12 +430,12 @@ class Director:
         """The node that the next key press will act on, or an empty string."""
         if self.preparing or self.step < self.slide.steps or self._find_cue("holding") is not None:
             return ""
-        number = self._next_key_cue()
+        number = self._next_keypress_cue_index()
         steps = self.runs[number].cue.steps if number is not None else ()
         acts = (step for step in steps if isinstance(step, Act))
         return next((act.args[0] for act in acts if act.args and node_number(act.args[0])), "")
 
-    def retarget(self, node: str) -> None:
+    def set_target_node(self, node: str) -> None:
         """Make the slide's pending scripts (cues) act on `node` instead of their current target.
 
         The two names are swapped. For example, redirecting from n4 to n2 also turns each n2 into
@@ -478,7 +478,7 @@ class Director:
 
     # --- events ----------------------------------------------------------------------------------
 
-    def on_prepared(self, moment: StageMoment, error: str = "") -> list[Order]:
+    def on_cluster_prepared(self, moment: StageMoment, error: str = "") -> list[Order]:
         """Handle the end of cluster preparation. `error` is the error message if it failed."""
 
         def apply() -> None:
@@ -489,29 +489,29 @@ class Director:
                 self._orders.append(FallBack(self.place, error))
             self._enter_slide(moment)
 
-        return self._collect_orders(apply)
+        return self._collect_commands(apply)
 
     def on_action_result(
-        self, run: int, moment: StageMoment, message: str, *, succeeded: bool = True
+        self, cue_index: int, moment: StageMoment, message: str, *, succeeded: bool = True
     ) -> list[Order]:
         """Handle the result of a cue's action. `message` describes the result, and `succeeded` is false if
         the action failed.
         """
 
         def apply() -> None:
-            if run >= len(self.runs) or self.runs[run].state != "running":
+            if cue_index >= len(self.runs) or self.runs[cue_index].state != "running":
                 return  # The result belongs to an earlier slide.
-            self.runs[run] = replace(self.runs[run], message=message)
+            self.runs[cue_index] = replace(self.runs[cue_index], message=message)
             if not succeeded:
                 self.notice = message
-                self._end_cue(run, "failed", moment)
+                self._end_cue(cue_index, "failed", moment)
             else:
-                self._advance_cue(run, moment)
+                self._advance_cue(cue_index, moment)
 
-        return self._collect_orders(apply)
+        return self._collect_commands(apply)
 
     def tick(self, moment: StageMoment) -> list[Order]:
-        return self._collect_orders(lambda: self._tick(moment))
+        return self._collect_commands(lambda: self._tick(moment))
 
     def _tick(self, moment: StageMoment) -> None:
         if self.preparing:
@@ -536,37 +536,37 @@ class Director:
             case "key":
                 return False
 
-    def _poll_cue(self, number: int, moment: StageMoment) -> None:
+    def _poll_cue(self, cue_index: int, moment: StageMoment) -> None:
         """Check whether a waiting script (cue) can continue.
 
         The cue continues if its condition is now true or its sleep has ended. This method also
         handles a wait that has timed out.
         """
-        run = self.runs[number]
+        run = self.runs[cue_index]
         if run.state not in ("waiting", "late"):
             return
         waited = moment.now - run.step_began
         match run.step:
             case Sleep(us=us):
                 if waited >= us or moment.is_paused_for(run):
-                    self._advance_cue(number, moment)
+                    self._advance_cue(cue_index, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.slowdown)
                 if moment.met(wait.predicate) is True:
-                    self.runs[number] = replace(run, late_by=max(run.late_by, waited - allowed))
-                    self._advance_cue(number, moment)
+                    self.runs[cue_index] = replace(run, late_by=max(run.late_by, waited - allowed))
+                    self._advance_cue(cue_index, moment)
                 elif waited > allowed and run.state == "waiting":
-                    self.runs[number] = replace(run, state="late", late_by=waited - allowed)
+                    self.runs[cue_index] = replace(run, state="late", late_by=waited - allowed)
                     if wait.fallback and not self.alone:
                         reason = f"timed out waiting for {wait.predicate.text}"
                         self._orders.append(FallBack(self.place, reason))
                 elif self.alone and waited > TIMEOUT_FACTOR * allowed:
-                    self.runs[number] = replace(
+                    self.runs[cue_index] = replace(
                         run, message=f"timed out waiting for {wait.predicate.text}"
                     )
-                    self._end_cue(number, "failed", moment)
+                    self._end_cue(cue_index, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
-                self._run_steps(number, moment)  # Resume a cue that reached `TURN_MAX` steps.
+                self._run_steps(cue_index, moment)  # Resume a cue that reached `TURN_MAX` steps.
 
     # --- slides ----------------------------------------------------------------------------------
 
@@ -619,38 +619,40 @@ class Director:
 
     # --- cues ------------------------------------------------------------------------------------
 
-    def _start_cue(self, number: int, moment: StageMoment) -> None:
-        self.runs[number] = run = replace(self.runs[number], state="running", began=moment.now)
+    def _start_cue(self, cue_index: int, moment: StageMoment) -> None:
+        self.runs[cue_index] = run = replace(
+            self.runs[cue_index], state="running", began=moment.now
+        )
         if not any(isinstance(step, Act) for step in run.cue.steps):
-            self._orders.append(Finish(self.place, number, run.cue.alias))
-        self._run_steps(number, moment)
+            self._orders.append(Finish(self.place, cue_index, run.cue.alias))
+        self._run_steps(cue_index, moment)
 
-    def _advance_cue(self, number: int, moment: StageMoment) -> None:
-        run = self.runs[number]
-        self.runs[number] = replace(run, at=run.at + 1, state="running")
+    def _advance_cue(self, cue_index: int, moment: StageMoment) -> None:
+        run = self.runs[cue_index]
+        self.runs[cue_index] = replace(run, at=run.at + 1, state="running")
         if run.at_first_action:
-            self._orders.append(Finish(self.place, number, run.cue.alias))
-        self._run_steps(number, moment)
+            self._orders.append(Finish(self.place, cue_index, run.cue.alias))
+        self._run_steps(cue_index, moment)
 
-    def _run_steps(self, number: int, moment: StageMoment) -> None:
+    def _run_steps(self, cue_index: int, moment: StageMoment) -> None:
         """Run a cue's steps until one has to wait or the cue ends."""
         for _ in range(TURN_MAX):
-            run = self.runs[number]
-            self.runs[number] = run = replace(run, step_began=moment.now)
+            run = self.runs[cue_index]
+            self.runs[cue_index] = run = replace(run, step_began=moment.now)
             match run.step:
                 case None:
-                    self._end_cue(number, "done", moment)
+                    self._end_cue(cue_index, "done", moment)
                     return
                 case Act() as act:
                     self.dirty |= act.verb not in HARMLESS
-                    self._orders.append(Perform(number, act))
+                    self._orders.append(Perform(cue_index, act))
                     return
                 case Wait() | Sleep():
-                    self.runs[number] = replace(run, state="waiting")
-                    self._poll_cue(number, moment)
+                    self.runs[cue_index] = replace(run, state="waiting")
+                    self._poll_cue(cue_index, moment)
                     return
                 case Hold():
-                    self.runs[number] = replace(run, state="holding")
+                    self.runs[cue_index] = replace(run, state="holding")
                     return
                 case Say(text=text):
                     self.caption = text
@@ -658,20 +660,20 @@ class Director:
                     self.live = live
                 case Freeze(on=on):
                     self.frozen = on
-            self.runs[number] = replace(run, at=run.at + 1)
-        self.runs[number] = replace(
-            self.runs[number], state="waiting"
+            self.runs[cue_index] = replace(run, at=run.at + 1)
+        self.runs[cue_index] = replace(
+            self.runs[cue_index], state="waiting"
         )  # The remaining steps run at the next tick.
 
-    def _end_cue(self, number: int, state: State, moment: StageMoment) -> None:
-        self.runs[number] = replace(self.runs[number], state=state, ended=moment.now)
+    def _end_cue(self, cue_index: int, state: State, moment: StageMoment) -> None:
+        self.runs[cue_index] = replace(self.runs[cue_index], state=state, ended=moment.now)
         if self.notice == SKIP_WARNING and self._find_cue("running", "waiting", "late") is None:
             self.notice = ""  # No cue is left to skip.
 
     def _find_cue(self, *states: State) -> int | None:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
 
-    def _next_key_cue(self) -> int | None:
+    def _next_keypress_cue_index(self) -> int | None:
         """Return the index of the script (cue) that the next key press will start, or None.
 
         Normally, only cues that are triggered by a key count. If the presenter has navigated back
@@ -682,7 +684,7 @@ class Director:
                 return number
         return None
 
-    def _collect_orders(self, work: Callable[[], None]) -> list[Order]:
+    def _collect_commands(self, work: Callable[[], None]) -> list[Order]:
         work()
         orders, self._orders = self._orders, []
         return orders

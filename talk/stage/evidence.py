@@ -71,7 +71,7 @@ class KeyEvidence(Struct, frozen=True):
     copies: dict[str, tuple[KeyCopy, ...]] = {}
 
 
-class FactsSince:
+class FactStatistics:
     """Statistics about the cluster events (facts) that have arrived since a given time."""
 
     def __init__(self, view: ClusterView, at: int) -> None:
@@ -120,11 +120,11 @@ class FactsSince:
         match fact.payload:
             case MemberChanged(claim=claim):
                 if claim.state is MemberState.DEAD:
-                    self._keep_first(self.deaths, (fact.node, claim.name), fact)
+                    self._keep_first_fact(self.deaths, (fact.node, claim.name), fact)
             case SuspicionRaised(subject=subject):
-                self._keep_first(self.suspicions, (fact.node, subject), fact)
+                self._keep_first_fact(self.suspicions, (fact.node, subject), fact)
             case SuspicionRefuted():
-                self._keep_first(self.refutations, fact.node, fact)
+                self._keep_first_fact(self.refutations, fact.node, fact)
                 self._increment("refutations", fact)
             case PulseReported() as pulse:
                 self.lag_us = max(self.lag_us, pulse.lag_us)
@@ -135,9 +135,9 @@ class FactsSince:
             case StallNoticed():
                 self._increment("stalls", fact)
             case _:
-                self._count_storage(fact)
+                self._count_storage_fact(fact)
 
-    def _count_storage(self, fact: Fact) -> None:
+    def _count_storage_fact(self, fact: Fact) -> None:
         match fact.payload:
             case HintStored():
                 self._increment("hints-stored", fact)
@@ -154,9 +154,9 @@ class FactsSince:
             case WritesDiscarded(count=count):
                 self._increment("writes-discarded", fact, count)
             case _:
-                self._count_rooms(fact)
+                self._count_room_fact(fact)
 
-    def _count_rooms(self, fact: Fact) -> None:
+    def _count_room_fact(self, fact: Fact) -> None:
         match fact.payload:
             case RoomStarted(why=reason, took_us=duration_us):
                 self._increment(f"rooms-{reason}", fact)
@@ -189,7 +189,7 @@ class FactsSince:
         self.silence_us = max(self.silence_us, self._silent_us)
         self.audits += max(0, load.audits - (before.audits if before is not None else 0))
 
-    def counted(self, category: str) -> MeasuredValue:
+    def category_count(self, category: str) -> MeasuredValue:
         """Return how many events of the category `category` have arrived, together with the most recent
         one.
         """
@@ -201,7 +201,7 @@ class FactsSince:
         self.counts[category] += count
         self.last[category] = fact
 
-    def _keep_first(self, first_facts: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
+    def _keep_first_fact(self, first_facts: dict[_Key, Fact], key: _Key, fact: Fact) -> None:
         if len(first_facts) < KEPT_MAX:
             first_facts.setdefault(key, fact)
 
@@ -213,4 +213,4 @@ class Evidence(Struct, frozen=True):
 
     view: ClusterView
     now: int
-    since: FactsSince
+    since: FactStatistics

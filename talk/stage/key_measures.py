@@ -6,44 +6,44 @@ from typing import Final
 
 from talk.stage.evidence import UNKNOWN, Evidence, MeasuredValue
 from talk.stage.measures import MEASURES, Args, Measure
-from tui.status.details.key_detail import relation
+from tui.status.details.key_detail import compare_with_replicas
 from tui.status.state.coverage import common_ring
 from tui.view.key_operation import KeyOperation
 
 
-def _operations(evidence: Evidence, kind: str) -> list[KeyOperation]:
+def _operations_of_kind(evidence: Evidence, kind: str) -> list[KeyOperation]:
     return [operation for operation in evidence.since.keys.operations if operation.kind == kind]
 
 
 def _count_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    writes = _operations(evidence, "put")
+    writes = _operations_of_kind(evidence, "put")
     return MeasuredValue(sum(write.outcome == "ok" for write in writes), len(writes), "writes")
 
 
 def _count_acks(evidence: Evidence, _args: Args) -> MeasuredValue:
-    writes = _operations(evidence, "put")
+    writes = _operations_of_kind(evidence, "put")
     return MeasuredValue(len(writes[-1].replicas), 1) if writes else UNKNOWN
 
 
 def _count_reads(evidence: Evidence, _args: Args) -> MeasuredValue:
-    reads = _operations(evidence, "get")
+    reads = _operations_of_kind(evidence, "get")
     answered = sum(read.outcome in ("ok", "absent") for read in reads)
     return MeasuredValue(answered, len(reads), "reads")
 
 
-def _reads_returning(evidence: Evidence, args: Args) -> MeasuredValue:
-    reads = _operations(evidence, "get")
+def _count_reads_with_value(evidence: Evidence, args: Args) -> MeasuredValue:
+    reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(sum(args[0] in read.values for read in reads), len(reads), "reads")
 
 
-def _count_values(evidence: Evidence, _args: Args) -> MeasuredValue:
-    reads = _operations(evidence, "get")
+def _count_last_read_values(evidence: Evidence, _args: Args) -> MeasuredValue:
+    reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
 
 
 def _count_replicas(evidence: Evidence, args: Args) -> MeasuredValue:
     copies = evidence.since.keys.copies.get(args[0], ())
-    newest = sum(relation(copy, copies) == "newest" for copy in copies)
+    newest = sum(compare_with_replicas(copy, copies) == "newest" for copy in copies)
     return MeasuredValue(newest, len(copies), "nodes")
 
 
@@ -55,7 +55,7 @@ def _node_stores_key(evidence: Evidence, args: Args) -> MeasuredValue:
     return UNKNOWN
 
 
-def _measure_moved(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _percent_replicas_moved(evidence: Evidence, _args: Args) -> MeasuredValue:
     rings = [common_ring(view.nodes, view.at) for view in (evidence.since.view, evidence.view)]
     before, after = (
         {(number, ring.members[i]) for number, owners in enumerate(ring.owners) for i in owners}
@@ -72,11 +72,11 @@ KEY_MEASURES: Final = (
     Measure("writes", (), "", "writes of this step that were acknowledged", _count_writes, noun="write(s)", preposition="in"),
     Measure("acks", (), "", "nodes that acknowledged the latest write", _count_acks, noun="node(s)", preposition="in"),
     Measure("reads", (), "", "reads of this step that succeeded", _count_reads),
-    Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _reads_returning),
-    Measure("values", (), "", "values that the latest read returned", _count_values, noun="value(s)", preposition="in"),
+    Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _count_reads_with_value),
+    Measure("values", (), "", "values that the latest read returned", _count_last_read_values, noun="value(s)", preposition="in"),
     Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_replicas, noun="node(s)", preposition="in"),
     Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _node_stores_key, noun="value(s)", preposition="in"),
-    Measure("moved", (), "%", "share of partition replicas that moved to another node", _measure_moved),
+    Measure("moved", (), "%", "share of partition replicas that moved to another node", _percent_replicas_moved),
 )  # fmt: skip
 LESSON_MEASURES: Final = MEASURES | {measure.name: measure for measure in KEY_MEASURES}
 """All measures that the claims of a lesson can use, by name."""

@@ -113,7 +113,7 @@ class LiveBackend:
         """Reset the running cluster, or start a new one. Return True if a new cluster was started."""
         self._master = None
         if self._lag_task is None:
-            self._lag_task = asyncio.create_task(self._measure_lag(), name="lag")
+            self._lag_task = asyncio.create_task(self._measure_event_loop_lag(), name="lag")
         same = self._need is not None and self._need.matches(spec)
         if (
             self._demo is not None
@@ -136,7 +136,7 @@ class LiveBackend:
         """
         try:
             for _ in range(UNDO_MAX):
-                if not demo.can_undo():
+                if not demo.next_undo_label():
                     break
                 await demo.undo()
         except LabError:
@@ -149,7 +149,7 @@ class LiveBackend:
         live = LiveSource()
 
         def on_fact(fact: Fact) -> None:
-            self._observe(fact)
+            self._observe_fact(fact)
             live.notice(fact)
 
         options = DemoOptions(
@@ -162,7 +162,7 @@ class LiveBackend:
         )
         self._demo = demo = Demo(options, on_fact)
         self._need = spec
-        self._follow_task = asyncio.create_task(live.run(self._observe), name="follow")
+        self._follow_task = asyncio.create_task(live.run(self._observe_fact), name="follow")
         try:
             await demo.start()
         except LabError as error:
@@ -175,25 +175,25 @@ class LiveBackend:
         if spec.architecture == "majority":
             await self._wait_for_writes(demo, round(options.answers_per_s * SERVED_S))
 
-    async def _wait_for_writes(self, demo: Demo, answers: int) -> None:
-        """Wait until the cluster has acknowledged `answers` writes.
+    async def _wait_for_writes(self, demo: Demo, write_count: int) -> None:
+        """Wait until the cluster has acknowledged `write_count` writes.
 
         A timeout doesn't raise an error here, because the slide's own `wait` steps report the
         problem.
         """
         for _ in range(round(SERVED_WITHIN_S / TICK_S)):
-            if demo.workload.acknowledged >= answers:
+            if demo.workload.acknowledged >= write_count:
                 return
             await asyncio.sleep(TICK_S)
 
-    def _observe(self, fact: Fact) -> None:
+    def _observe_fact(self, fact: Fact) -> None:
         self._facts.append(fact)
         payload = fact.payload
         # Ignore very large values, because a paused node reports its whole pause as lag.
         if isinstance(payload, PulseReported) and payload.lag_us < 4 * LAG_DOUBLING_US:
             self._lag_us = max(self._lag_us, float(payload.lag_us))
 
-    async def _measure_lag(self) -> None:
+    async def _measure_event_loop_lag(self) -> None:
         """Continuously measure this process's event loop lag, and decay older measurements."""
         while True:
             before = monotonic_ns()
@@ -218,13 +218,13 @@ class LiveBackend:
     async def _resolve_node(self, demo: Demo, arg: str) -> str:
         if arg != MASTER:
             return arg
-        self._master = self._master or await demo.lab.master()
+        self._master = self._master or await demo.lab.find_master()
         if self._master is None:
             raise LabError("No node is currently the master. Specify a node, such as n1.")
         return self._master
 
-    async def _perform_action(self, demo: Demo, act: Act) -> str:
-        match act.verb, [NodeId(arg) for arg in act.args]:
+    async def _perform_action(self, demo: Demo, action: Act) -> str:
+        match action.verb, [NodeId(arg) for arg in action.args]:
             case "pause", [name]:  # In a cue, `pause` must never toggle to resume.
                 return await demo.lab.pause(name)
             case "isolate", [name]:
@@ -234,16 +234,16 @@ class LiveBackend:
             case verb, names if verb in ORDERS and verb not in ("lose", "slow", "drain"):
                 return await demo.inject(ORDERS[verb], *names)
             case _:
-                return await self._perform_cluster_action(demo, act)
+                return await self._perform_cluster_action(demo, action)
 
-    async def _perform_cluster_action(self, demo: Demo, act: Act) -> str:
-        match act.verb, act.args:
+    async def _perform_cluster_action(self, demo: Demo, action: Act) -> str:
+        match action.verb, action.args:
             case "lose", (share,):
                 return await demo.lab.links.lose(parse_loss_percent(share))
             case "slow", (name, time):
                 return await demo.lab.links.slow(NodeId(name), parse_delay_ms(time))
             case "drain", (name,):
-                return await self._drain(demo, NodeId(name))
+                return await self._drain_node(demo, NodeId(name))
             case "put", (count,):
                 before = demo.workload.acknowledged
                 await demo.workload.answer(int(count))
@@ -251,7 +251,7 @@ class LiveBackend:
             case "audit", ():
                 await demo.lab.wait_until_serving()
                 await demo.lab.wait_for_hint_delivery()
-                audit = await demo.audit(AUDITED_MAX)
+                audit = await demo.check_lost_writes(AUDITED_MAX)
                 await asyncio.sleep(COUNTED_S)  # The result arrives with the next workload report.
                 return f"read {audit.checked:,} acknowledged answers back"
             case verb, (room, *options) if verb in ("fill", "count", "crash"):
@@ -259,15 +259,17 @@ class LiveBackend:
             case verb, _:
                 raise LabError(f"A live cluster does not support {verb}.")
 
-    async def _perform_room_action(self, demo: Demo, verb: str, room: str, keep: str = "") -> str:
+    async def _perform_room_action(
+        self, demo: Demo, verb: str, room: str, storage_mode: str = ""
+    ) -> str:
         if verb == "fill":
-            return await demo.quiz(room, KEEPS[keep])
+            return await demo.run_quiz_room(room, KEEPS[storage_mode])
         if verb == "count":
             return await demo.count(room)
         await demo.players.crash(room)
         return f"crashed {room}"
 
-    async def _drain(self, demo: Demo, name: NodeId) -> str:
+    async def _drain_node(self, demo: Demo, name: NodeId) -> str:
         from cluster.api.http_client import HttpApiClient, HttpApiError
 
         api = demo.http_addresses_by_node().get(name)

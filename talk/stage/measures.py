@@ -33,7 +33,7 @@ from tui.status.state.masters import leaders
 Args = tuple[str, ...]
 
 
-def acknowledged_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
+def acknowledged_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -41,7 +41,7 @@ def acknowledged_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), evidence.since.attempts, "operations")
 
 
-def answers_failed(evidence: Evidence, _args: Args) -> MeasuredValue:
+def failed_quiz_answers(evidence: Evidence, _args: Args) -> MeasuredValue:
     now, before = evidence.since.load, evidence.since.view.load
     if now is None:
         return UNKNOWN
@@ -88,16 +88,16 @@ def hints(evidence: Evidence, _args: Args) -> MeasuredValue:
     return _hint_count(evidence, "")
 
 
-def hints_for(evidence: Evidence, args: Args) -> MeasuredValue:
+def pending_hints_for_node(evidence: Evidence, args: Args) -> MeasuredValue:
     return _hint_count(evidence, args[0])
 
 
 def hints_stored(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("hints-stored")
+    return evidence.since.category_count("hints-stored")
 
 
 def hints_delivered(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("hints-delivered")
+    return evidence.since.category_count("hints-delivered")
 
 
 def _replica_counts(evidence: Evidence) -> tuple[int, ...]:
@@ -110,7 +110,7 @@ def unserved_partitions(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(counts[0]), sum(counts), "partitions") if counts else UNKNOWN
 
 
-def under_replicated(evidence: Evidence, _args: Args) -> MeasuredValue:
+def under_replicated_partitions(evidence: Evidence, _args: Args) -> MeasuredValue:
     counts = _replica_counts(evidence)
     return MeasuredValue(float(sum(counts[:-1])), sum(counts), "partitions") if counts else UNKNOWN
 
@@ -123,7 +123,7 @@ def partitions_in_transfer(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(count), len(observers), "nodes")
 
 
-def unequal_trees(evidence: Evidence, _args: Args) -> MeasuredValue:
+def unsynced_replica_pairs(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Count the pairs of replicas that aren't known to be in sync.
 
     A pair counts if its Merkle trees differ, or if they haven't been compared since the measurement
@@ -143,10 +143,10 @@ def unequal_trees(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def keys_repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("keys-repaired")
+    return evidence.since.category_count("keys-repaired")
 
 
-def replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
+def node_replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     if ring is None:
         return UNKNOWN
@@ -159,7 +159,7 @@ def replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
     )
 
 
-def largest_share(evidence: Evidence, _args: Args) -> MeasuredValue:
+def max_to_mean_replica_ratio(evidence: Evidence, _args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
     replica_counts = replicas_per_member(ring) if ring is not None else {}
     total = sum(replica_counts.values())
@@ -173,7 +173,7 @@ def largest_share(evidence: Evidence, _args: Args) -> MeasuredValue:
 # --- membership: views, failure detection and its cost ---------------------------------------------
 
 
-def distinct_views(evidence: Evidence, _args: Args) -> MeasuredValue:
+def distinct_membership_views(evidence: Evidence, _args: Args) -> MeasuredValue:
     consensus = agreement(evidence.view, evidence.now)
     if not consensus.observers:
         return UNKNOWN
@@ -231,7 +231,7 @@ def deaths(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, fact)
 
 
-def deaths_of(evidence: Evidence, args: Args) -> MeasuredValue:
+def dead_reports_for_node(evidence: Evidence, args: Args) -> MeasuredValue:
     facts = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
     return MeasuredValue(
         float(len(facts)), evidence.since.facts, REPORTS, facts[0] if facts else None
@@ -263,16 +263,18 @@ def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
     return candidates[-1] if candidates else None
 
 
-def _stage_duration(evidence: Evidence, args: Args, first: str, last: str) -> MeasuredValue:
+def _stage_duration(
+    evidence: Evidence, args: Args, start_stage: str, end_stage: str
+) -> MeasuredValue:
     incident = _latest_incident(evidence, args)
     if incident is None:
         return UNKNOWN
     stages = {str(stage.name): stage for stage in incident.stages}
-    began = incident.began if first == "fault" else stages[first].ended
-    stage = stages[last]
+    began = incident.began if start_stage == "fault" else stages[start_stage].ended
+    stage = stages[end_stage]
     if not began or not stage.ended or stage.skipped or stage.overtaken:
         return UNKNOWN
-    if last == "suspected" and (incident.false_alarm or not stages["dead"].began):
+    if end_stage == "suspected" and (incident.false_alarm or not stages["dead"].began):
         return UNKNOWN  # The suspicion ended without any node declaring the subject dead.
     return MeasuredValue((stage.ended - began) / 1e6, 1, "incident")
 
@@ -362,11 +364,11 @@ def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def stale_term_rejections(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the writes that were rejected because they came from a master with an old term."""
-    return evidence.since.counted("terms-refused")
+    return evidence.since.category_count("terms-refused")
 
 
 def discarded_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("writes-discarded")
+    return evidence.since.category_count("writes-discarded")
 
 
 def longest_queue(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -397,7 +399,7 @@ def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(status.waiting) + len(status.failed)), status.total, "rooms")
 
 
-def rooms_served_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
+def rooms_on_multiple_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
     return (
         MeasuredValue(float(len(status.duplicated)), status.total, "rooms")
@@ -406,7 +408,7 @@ def rooms_served_twice(evidence: Evidence, _args: Args) -> MeasuredValue:
     )
 
 
-def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
+def rooms_on_node(evidence: Evidence, args: Args) -> MeasuredValue:
     """Measure the number of rooms that a node reports running, or 0 if the node isn't alive."""
     view, name = evidence.view, NodeId(args[0])
     total = len(view.rooms.by_name)
@@ -418,7 +420,7 @@ def rooms_on(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def crashes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("exits-crashed")
+    return evidence.since.category_count("exits-crashed")
 
 
 def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -426,7 +428,7 @@ def restarts(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(len(durations_us)), evidence.since.facts, REPORTS)
 
 
-def longest_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_room_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest room restart in milliseconds, from the start of the restart until the
     room served requests.
     """
@@ -438,7 +440,7 @@ def longest_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
     )
 
 
-def answers_in(evidence: Evidence, args: Args) -> MeasuredValue:
+def quiz_answers_in_room(evidence: Evidence, args: Args) -> MeasuredValue:
     fact = evidence.since.rooms_counted.get(args[0])
     if fact is None or not isinstance(fact.payload, RoomCounted):
         return UNKNOWN
@@ -447,14 +449,14 @@ def answers_in(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def escalations(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("escalations")
+    return evidence.since.category_count("escalations")
 
 
 def rooms_migrated(evidence: Evidence, _args: Args) -> MeasuredValue:
-    return evidence.since.counted("rooms-handed-over")
+    return evidence.since.category_count("rooms-handed-over")
 
 
-def longest_migration(evidence: Evidence, _args: Args) -> MeasuredValue:
+def longest_room_migration(evidence: Evidence, _args: Args) -> MeasuredValue:
     """Measure the longest downtime of a room handover in milliseconds, on the sending node's clock."""
     gaps_us = evidence.since.lost_us
     return MeasuredValue(max(gaps_us) / 1e3, len(gaps_us), "handovers") if gaps_us else UNKNOWN
@@ -505,7 +507,7 @@ class Measure(Struct, frozen=True):
         return max(0.0, self.ideal - (self.ideal - bound) * slowdown)
 
 
-def _parameterized(
+def _parameterized_measure(
     name: str, args: tuple[str, ...], unit: str, template: str, read: Read, **wording: str
 ) -> Measure:
     """Define a metric whose description includes its argument, such as a node name.
@@ -516,48 +518,48 @@ def _parameterized(
     return replace(measure, **wording)
 
 
-def _by_name(*measures: Measure) -> dict[str, Measure]:
+def _index_by_name(*measures: Measure) -> dict[str, Measure]:
     return {measure.name: measure for measure in measures}
 
 
 NODE: Final = ("NODE",)
-MEASURES: Final = _by_name(
+MEASURES: Final = _index_by_name(
     # Membership
-    Measure("views", (), "", "distinct membership views among reporting nodes", distinct_views, noun="view(s)", preposition="at"),
+    Measure("views", (), "", "distinct membership views among reporting nodes", distinct_membership_views, noun="view(s)", preposition="at"),
     Measure("rings", (), "", "distinct rings among reporting nodes", distinct_rings, noun="ring(s)", preposition="at"),
     Measure("members", (), "", "nodes that their peers consider alive", alive_members, noun="alive"),
-    _parameterized("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting),
-    _parameterized("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_dead),
-    _parameterized("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_alive),
+    _parameterized_measure("suspecting", NODE, "", "nodes that consider {} suspect or dead", peers_suspecting),
+    _parameterized_measure("believing-dead", NODE, "", "nodes that consider {} dead", peers_marking_dead),
+    _parameterized_measure("believing-alive", NODE, "", "nodes that consider {} alive", peers_marking_alive),
     Measure("suspicions", (), "", "suspicions raised", suspicions, noun="suspicion(s)", preposition="in"),
     Measure("deaths", (), "", "times that a node declared another dead", deaths, noun="death(s)", preposition="in"),
-    _parameterized("deaths-of", NODE, "", "nodes that declared {} dead", deaths_of, noun="death(s)", preposition="in"),
+    _parameterized_measure("deaths-of", NODE, "", "nodes that declared {} dead", dead_reports_for_node, noun="death(s)", preposition="in"),
     Measure("refutations", (), "", "suspicions that the suspected node refuted", refutations, noun="refutation(s)", preposition="in"),
-    _parameterized("incarnations", NODE, "", "increments of the incarnation number by {}", incarnations),
+    _parameterized_measure("incarnations", NODE, "", "increments of the incarnation number by {}", incarnations),
     Measure("noticed-s", NODE, "s", "time from the fault to the first suspicion", time_to_suspicion),
-    _parameterized("declared-s", NODE, "s", "time from the fault until a node declared {} dead", time_to_declared_dead),
-    _parameterized("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", dissemination_time),
-    _parameterized("back-s", NODE, "s", "time from a node's return until all nodes consider {} alive", time_to_rejoin),
+    _parameterized_measure("declared-s", NODE, "s", "time from the fault until a node declared {} dead", time_to_declared_dead),
+    _parameterized_measure("spread-s", NODE, "s", "time from the first to the last node that declared {} dead", dissemination_time),
+    _parameterized_measure("back-s", NODE, "s", "time from a node's return until all nodes consider {} alive", time_to_rejoin),
     Measure("ring-changes", (), "", "times that a node switched to a new ring", ring_changes, noun="change(s)", preposition="in"),
     Measure("messages-per-node", (), "/s", "messages sent per node per second", messages_per_node),
     Measure("lag", (), "ms", "highest event loop lag of any node", event_loop_lag),
     # Data
-    Measure("answers", (), "", "answers acknowledged", acknowledged_answers, noun="answer(s)", preposition="in"),
-    Measure("answers-failed", (), "", "answers that failed", answers_failed, noun="rejected"),
+    Measure("answers", (), "", "answers acknowledged", acknowledged_quiz_answers, noun="answer(s)", preposition="in"),
+    Measure("answers-failed", (), "", "answers that failed", failed_quiz_answers, noun="rejected"),
     Measure("availability", (), "%", "share of finished operations that succeeded", availability, ideal=100),
     Measure("silence", (), "s", "longest period without a successful operation", longest_outage),
     Measure("lost", (), "", "acknowledged answers that the audit could not read back", lost_writes, noun="lost"),
     Measure("hints", (), "", "hints stored for unreachable nodes", hints, noun="hint(s)", preposition="at"),
-    _parameterized("hints-for", NODE, "", "hints stored for {}", hints_for, noun="hint(s)", preposition="at"),
+    _parameterized_measure("hints-for", NODE, "", "hints stored for {}", pending_hints_for_node, noun="hint(s)", preposition="at"),
     Measure("hints-stored", (), "", "traced writes that a fallback node stored as hints", hints_stored, noun="hint(s)", preposition="in"),
     Measure("hints-delivered", (), "", "hints delivered to their owners", hints_delivered, noun="hint(s)", preposition="in"),
     Measure("unserved", (), "", "partitions that no owner serves", unserved_partitions, noun="unserved"),
-    Measure("short", (), "", "partitions with at least one unavailable replica", under_replicated, noun="under-replicated"),
+    Measure("short", (), "", "partitions with at least one unavailable replica", under_replicated_partitions, noun="under-replicated"),
     Measure("filling", (), "", "partitions being transferred", partitions_in_transfer, noun="transfer(s)", preposition="at"),
-    Measure("unequal-trees", (), "", "replica pairs whose Merkle trees are not known to be equal", unequal_trees, noun="unequal"),
+    Measure("unequal-trees", (), "", "replica pairs whose Merkle trees are not known to be equal", unsynced_replica_pairs, noun="unequal"),
     Measure("keys-repaired", (), "", "keys repaired by anti-entropy", keys_repaired, noun="key(s)", preposition="in"),
-    _parameterized("share", NODE, "%", "share of all partition replicas owned by {}", replica_share),
-    Measure("largest-share", (), "x", "largest share of any node, divided by the mean", largest_share),
+    _parameterized_measure("share", NODE, "%", "share of all partition replicas owned by {}", node_replica_share),
+    Measure("largest-share", (), "x", "largest share of any node, divided by the mean", max_to_mean_replica_ratio),
     # Masters and rooms
     Measure("running", (), "", "running node processes", running_nodes),
     Measure("masters", (), "", "nodes that currently act as master", masters, noun="master(s)", preposition="among"),
@@ -568,19 +570,19 @@ MEASURES: Final = _by_name(
     Measure("rooms", (), "", "known rooms", rooms),
     Measure("rooms-served", (), "", "rooms that exactly one node serves", rooms_served),
     Measure("rooms-unserved", (), "", "rooms that no node serves", rooms_unserved, noun="unserved"),
-    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_served_twice, noun="served twice"),
-    _parameterized("rooms-on", NODE, "", "rooms that {} runs", rooms_on),
+    Measure("rooms-twice", (), "", "rooms that two nodes serve", rooms_on_multiple_nodes, noun="served twice"),
+    _parameterized_measure("rooms-on", NODE, "", "rooms that {} runs", rooms_on_node),
     Measure("crashes", (), "", "room processes that crashed", crashes, noun="crash(es)", preposition="in"),
     Measure("restarts", (), "", "rooms restarted after a crash or a node failure", restarts, noun="restart(s)", preposition="in"),
-    Measure("restart", (), "ms", "longest room restart", longest_restart),
-    _parameterized("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", answers_in),
+    Measure("restart", (), "ms", "longest room restart", longest_room_restart),
+    _parameterized_measure("answers-in", ("ROOM",), "", "answers that {} had when it was last counted", quiz_answers_in_room),
     Measure("escalations", (), "", "times that a supervisor gave up on its children", escalations, noun="escalation(s)", preposition="in"),
     Measure("handed-over", (), "", "rooms handed over to another node with their state", rooms_migrated, noun="moved", preposition="in"),
-    Measure("handover", (), "ms", "longest downtime of a room during a handover", longest_migration),
+    Measure("handover", (), "ms", "longest downtime of a room during a handover", longest_room_migration),
     Measure("merged", (), "", "duplicate rooms that were merged", rooms_merged, noun="merged", preposition="in"),
 )  # fmt: skip
 
 
-def measure(name: str, evidence: Evidence, args: tuple[str, ...]) -> MeasuredValue:
+def evaluate_measure(name: str, evidence: Evidence, args: tuple[str, ...]) -> MeasuredValue:
     """Return the current value of a measure. Raise `KeyError` if the name is unknown."""
     return MEASURES[name].read(evidence, args)

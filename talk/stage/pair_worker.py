@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.experiments.pairs.model import PAIRS, PairRecord, play
+from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
 from cluster.sim.cluster import NotReachedError
 from cluster.sim.workers import WorkerDiedError, WorkerProcess, WorkFailedError
 from talk.stage.backend import Progress, TalkBackendError
@@ -21,19 +21,19 @@ WORK_S: Final = 120
 """CPU time limit for one experiment, in seconds. An experiment normally takes a few seconds."""
 
 
-class PairJob(Struct, frozen=True):
+class ExperimentJob(Struct, frozen=True):
     """A request for a worker to run one experiment."""
 
     name: str
     seed: int
 
 
-def play_pair(order: PairJob, tell: Progress) -> PairRecord:
+def play_pair(order: ExperimentJob, tell: Progress) -> PairRecord:
     """Run an experiment in a worker process. `cluster.sim.workers.serve` passes the progress
     callback by the name `tell`.
     """
     try:
-        return play(order.name, order.seed, tell)
+        return run_experiment(order.name, order.seed, tell)
     except NotReachedError as error:
         raise WorkFailedError(str(error)) from error
 
@@ -47,11 +47,11 @@ class PairWorkers:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self._records: dict[str, PairRecord] = {}
-        self._running: set[WorkerProcess[PairJob, PairRecord]] = set()
+        self._running: set[WorkerProcess[ExperimentJob, PairRecord]] = set()
         self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
         self._preloaded: dict[str, PairRecord] = {}
 
-    def preload(self, records: Iterable[PairRecord]) -> None:
+    def preload_results(self, records: Iterable[PairRecord]) -> None:
         """Load saved experiment results so that the talk doesn't have to wait for them. Results for
         other seeds are ignored.
 
@@ -74,27 +74,27 @@ class PairWorkers:
             self._records[name] = await self._run_in_worker(name, progress)
         return self._records[name]
 
-    def prefetch(self, names: list[str], concurrency: int = 2) -> None:
+    def prefetch_results(self, names: list[str], concurrency: int = 2) -> None:
         """Start experiments in the background before cues request them. Their progress isn't
         reported.
         """
         semaphore = asyncio.Semaphore(concurrency)
 
-        async def run_limited(name: str) -> PairRecord:
+        async def run_with_concurrency_limit(name: str) -> PairRecord:
             async with semaphore:
                 return await self._run_in_worker(name, lambda _message: None)
 
         for name in names:
             if name in PAIRS and name not in self._prefetch_tasks:
-                self._prefetch_tasks[name] = asyncio.create_task(run_limited(name))
+                self._prefetch_tasks[name] = asyncio.create_task(run_with_concurrency_limit(name))
 
     async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
-        worker = WorkerProcess[PairJob, PairRecord](
+        worker = WorkerProcess[ExperimentJob, PairRecord](
             "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, cpu_seconds=WORK_S
         )
         self._running.add(worker)
         try:
-            return await worker.request_async(PairJob(name, self.seed), progress)
+            return await worker.request_async(ExperimentJob(name, self.seed), progress)
         except WorkFailedError as error:
             raise TalkBackendError(str(error)) from None
         except WorkerDiedError:

@@ -38,7 +38,7 @@ _CLUSTER: Final = re.compile(rf"{RENEWED}, (\d+) later: (.*)", re.DOTALL)
 _SLIDE: Final = re.compile(r"slide \d+: (.*)", re.DOTALL)
 
 
-class RecordedAct(Struct):
+class RecordedAction(Struct):
     """An action that is stored in a recording, such as `kill n4`.
 
     `t` is the action's timestamp in the file, and `seq` is its position in the sequence of recorded
@@ -66,7 +66,7 @@ class SlideVisit(Struct):
     """Offset of the file's timestamps from the cluster's clock, in microseconds."""
     label: str = ""
     """The label of the recorded backend, such as "simulated, 3 nodes"."""
-    acts: list[RecordedAct] = []
+    acts: list[RecordedAction] = []
     slowdowns: list[tuple[int, float]] = []
     """Changes of the machine's slowdown factor, as (time, factor)."""
     end_t: int = 0
@@ -74,7 +74,7 @@ class SlideVisit(Struct):
     end_seq: int = 0
 
 
-class _MarkReader:
+class _SlideVisitParser:
     def __init__(self) -> None:
         self.found: list[SlideVisit] = []
         self._offset_us = 0
@@ -89,17 +89,17 @@ class _MarkReader:
         if match := _CLUSTER.fullmatch(mark.label):
             self._offset_us, self._label = int(match[1]), match[2]
         elif match := _SLIDE.fullmatch(mark.label):
-            self._leave(mark)
+            self._end_current_visit(mark)
             stretches = [(mark.t, self._stretch)]
             self.found.append(
                 SlideVisit(match[1], mark.t, mark.seq, self._offset_us, self._label, [], stretches)
             )
         elif mark.label == LEFT:
-            self._leave(mark)
+            self._end_current_visit(mark)
         else:
             self._read_event(mark)
 
-    def _leave(self, mark: RecordedMark) -> None:
+    def _end_current_visit(self, mark: RecordedMark) -> None:
         if (visit := self._current_visit) is not None:
             visit.end_t, visit.end_seq = mark.t, mark.seq
 
@@ -107,7 +107,7 @@ class _MarkReader:
         keyword, _, rest = mark.label.partition(" ")
         visit = self._current_visit
         if keyword == "stretch":
-            self._stretch = _parse_stretch(rest)
+            self._stretch = _parse_slowdown_factor(rest)
         if visit is None:
             return
         match keyword:
@@ -116,7 +116,7 @@ class _MarkReader:
             case "act" if rest.startswith(f"{BEAM} "):
                 pass  # BEAM actions run again on the BEAM nodes during playback.
             case "act":
-                visit.acts.append(RecordedAct(rest, mark.t, mark.seq))
+                visit.acts.append(RecordedAction(rest, mark.t, mark.seq))
             case "did":
                 for recorded in visit.acts:
                     if recorded.label == rest and not recorded.done_t:
@@ -126,20 +126,20 @@ class _MarkReader:
                 pass
 
 
-def read_visits(marks: Iterable[RecordedMark]) -> list[SlideVisit]:
+def parse_slide_visits(marks: Iterable[RecordedMark]) -> list[SlideVisit]:
     """Return the periods during which each slide was displayed in a recording, in order.
 
     The periods are derived from the recording's timeline marks. If the recording is truncated, the
     last period has no end time.
     """
-    reader = _MarkReader()
+    reader = _SlideVisitParser()
     for note in marks:
         if note.kind == KIND:
             reader.read(note)
     return reader.found
 
 
-def _parse_stretch(text: str) -> float:
+def _parse_slowdown_factor(text: str) -> float:
     try:
         return max(1.0, float(text))
     except ValueError:
@@ -176,7 +176,7 @@ class RecordedBackend:
         self._clock_ns = clock_ns
         self._last_ns = clock_ns()
         self._slide_names = slide_names(deck.slides)
-        all_visits = read_visits(recording.marks)
+        all_visits = parse_slide_visits(recording.marks)
         if all_visits and not all_visits[-1].end_t:  # The recording is truncated.
             all_visits[-1].end_t, all_visits[-1].end_seq = recording.end_us, recording.count
         self._visits: dict[str, SlideVisit] = {}
@@ -193,10 +193,10 @@ class RecordedBackend:
         self.missing = frozenset() if recording.cut_off else absent
         self.warning = self._describe_gaps(records, len(absent))
         self._visit = SlideVisit("", recording.begin_us, recording.first, 0, "", [], [])
-        self._pending_actions: list[RecordedAct] = []
+        self._pending_actions: list[RecordedAction] = []
         self._t = recording.begin_us
         self._position = recording.first
-        self._current_action: RecordedAct | None = None
+        self._current_action: RecordedAction | None = None
         """The action that is being replayed."""
 
     def _describe_gaps(self, records: dict[str, PairRecord], missing_slides: int) -> str:
@@ -235,7 +235,7 @@ class RecordedBackend:
         return "recorded, simulated" if self.simulated else "recorded"
 
     @property
-    def slides(self) -> int:
+    def recorded_slide_count(self) -> int:
         """The number of the deck's slides that the recording contains."""
         return sum(name in self._visits for name in self._slide_names)
 
@@ -249,12 +249,12 @@ class RecordedBackend:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def _next_action(self) -> RecordedAct | None:
+    def _next_action(self) -> RecordedAction | None:
         """Return the next recorded action of the current slide, or None."""
         ahead = (recorded for recorded in self._pending_actions if recorded.t >= self._t)
         return min(ahead, key=lambda recorded: recorded.t, default=None)
 
-    def _limit(self) -> int:
+    def _next_pause_us(self) -> int:
         """Return the time at which playback must pause next.
 
         This is the earliest of three times: the end of the current action, the start of the next
@@ -268,27 +268,27 @@ class RecordedBackend:
 
     @property
     def stands(self) -> str | None:
-        if self._t < self._limit():
+        if self._t < self._next_pause_us():
             return None
         recorded = self._next_action()
         return recorded.label if recorded is not None else ""
 
-    def _play(self, duration_us: int) -> None:
-        self._t = min(self._t + duration_us, self._limit())
+    def _advance_playback(self, duration_us: int) -> None:
+        self._t = min(self._t + duration_us, self._next_pause_us())
 
-    def _catch_up(self) -> None:
+    def _sync_to_wall_clock(self) -> None:
         """Advance playback by the wall-clock time since the last call."""
         now = self._clock_ns()
         passed_us, self._last_ns = (now - self._last_ns) // 1_000, now
         if self._real:
-            self._play(min(passed_us, CATCH_UP_MAX_US))
+            self._advance_playback(min(passed_us, CATCH_UP_MAX_US))
 
     def take(self) -> list[Fact]:
-        self._catch_up()
+        self._sync_to_wall_clock()
         ahead = [recorded.seq for recorded in self._pending_actions if recorded.t >= self._t]
         limit = min(ahead, default=self._visit.end_seq)
         position = max(self._position, min(self.recording.position_at(self._t), limit))
-        facts = self.recording.between(self._position, position)
+        facts = self.recording.facts_between(self._position, position)
         self._position = position
         return facts
 
@@ -296,7 +296,7 @@ class RecordedBackend:
         if self._real:
             await asyncio.sleep(duration_us / 1e6)
         else:
-            self._play(duration_us)
+            self._advance_playback(duration_us)
 
     # --- slides and actions ------------------------------------------------------------------------
 
@@ -329,12 +329,12 @@ class RecordedBackend:
     def beginning(self) -> ClusterView:
         return self.recording.view(self._position)
 
-    def _is_unrecorded_audit(self, act: Act) -> bool:
+    def _is_unrecorded_audit(self, action: Act) -> bool:
         """Return whether an action is an audit that wasn't recorded. An audit is read-only, so
         playback can skip it.
         """
-        return act.verb == "audit" and all(
-            recorded.label != act.words for recorded in self._pending_actions
+        return action.verb == "audit" and all(
+            recorded.label != action.command_text for recorded in self._pending_actions
         )
 
     def skip(self, act: Act) -> None:
@@ -363,20 +363,20 @@ class RecordedBackend:
         progress(recorded.label)
         self._current_action = recorded
         try:
-            while self._real and self._t < self._limit():
+            while self._real and self._t < self._next_pause_us():
                 await asyncio.sleep(TICK_S)
-                self._catch_up()
+                self._sync_to_wall_clock()
         finally:
             self._current_action = None
         self._t = max(self._t, recorded.done_t)
         return ActResult(f"{recorded.label}, as recorded")
 
-    def _find_action(self, act: Act) -> RecordedAct:
+    def _find_action(self, action: Act) -> RecordedAction:
         for recorded in self._pending_actions:
-            if recorded.label == act.words:
+            if recorded.label == action.command_text:
                 return recorded
         raise TalkBackendError(
-            f"the recording of this slide does not include the step “{act.words}”; rehearse the talk again"
+            f"the recording of this slide does not include the step “{action.command_text}”; rehearse the talk again"
         )
 
     async def stop(self) -> None:
@@ -402,7 +402,7 @@ def open_recording(path: Path, deck: Deck, *, real_time: bool = True) -> Recorde
             load_experiment_results(experiment_results_path(path)),
             real_time=real_time,
         )
-        if not backend.slides:
+        if not backend.recorded_slide_count:
             raise TalkBackendError(
                 f"{path} is a rehearsal of another deck; it contains none of this deck's slides"
             )

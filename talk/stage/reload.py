@@ -13,7 +13,7 @@ from time import monotonic
 from typing import Final
 
 from talk.deck.model import Deck, DeckError
-from talk.deck.versions import matching_slide
+from talk.deck.versions import matching_slide_index
 from talk.stage.performance import Performance
 
 POLL_S: Final = 0.25
@@ -51,7 +51,7 @@ class DeckReloader:
         """Reload the deck if one of its files has changed. If an action is running or a cluster is
         starting, postpone the reload until that has finished.
         """
-        if self._clock() - self._polled_s < POLL_S or self._performance.busy:
+        if self._clock() - self._polled_s < POLL_S or self._performance.is_busy:
             return
         self._polled_s = self._clock()
         before, self._seen = self._seen, _file_versions(self._seen)
@@ -64,22 +64,22 @@ class DeckReloader:
             deck = self._load()
         except DeckError as error:
             self._failed = True
-            self._watch((*self._seen, error.path))
+            self._watch_files((*self._seen, error.path))
             name = os.path.basename(error.path)
             performance.show_notice(f"not reloaded: {name}:{error.line}: {error.sentence}")
             return
-        self._watch((deck.path, *deck.files))
+        self._watch_files((deck.path, *deck.files))
         if deck == performance.deck and not self._failed:
             return
         self._failed = False
-        place = matching_slide(performance.deck, performance.director.place, deck)
+        place = matching_slide_index(performance.deck, performance.director.place, deck)
         performance.replace_deck(deck, place)
         for callback in self.on_reload:
             callback()
         advice = " with warnings; see --lint" if deck.warnings else ""
         performance.show_notice(f"deck reloaded{advice}")
 
-    def _watch(self, paths: Iterable[str]) -> None:
+    def _watch_files(self, paths: Iterable[str]) -> None:
         """Set the files to watch. For a file that is already being watched, keep the version that
         was recorded before the deck was read.
         """

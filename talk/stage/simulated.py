@@ -28,7 +28,7 @@ from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
 from talk.stage.pair_worker import PairWorkers
-from talk.stage.simulated_audit import AuditedWorld
+from talk.stage.simulated_audit import AuditedSimulation
 from tui.view.model import ClusterView
 
 AGREES_WITHIN_US: Final = 30 * SECOND
@@ -54,7 +54,7 @@ class SimulatedBackend:
     def __init__(self, seed: int, workers: PairWorkers | None = None) -> None:
         self.seed = seed
         self.players = workers or PairWorkers(seed)
-        self._watched: AuditedWorld | None = None
+        self._watched: AuditedSimulation | None = None
         self._nodes = 0
         self._worlds = 0
         self._idle_us = 0
@@ -102,7 +102,7 @@ class SimulatedBackend:
             answers_per_s=spec.answers_per_s,
             profile=self.profile,
         )
-        self._watched = watched = AuditedWorld(setup)
+        self._watched = watched = AuditedSimulation(setup)
         progress(f"{spec.nodes} simulated nodes")
         watched.world.run(START + WORKLOAD_START_US)
         description = "the nodes to agree"
@@ -138,7 +138,7 @@ class SimulatedBackend:
             case "put":
                 return ActResult(self._put(watched, int(act.args[0])))
             case "audit":
-                return ActResult(self._audit(watched))
+                return ActResult(self._audit_writes(watched))
             case "fill":
                 return ActResult(self._fill_room(watched, *act.args))
             case "count":
@@ -192,17 +192,17 @@ class SimulatedBackend:
         )
         return f"{players.acknowledged - acknowledged_before:,} answers acknowledged"
 
-    def _fill_room(self, world: WatchedWorld, room: str, keep: str) -> str:
+    def _fill_room(self, world: WatchedWorld, room: str, storage_mode: str) -> str:
         if room in self._quizzes:
             raise TalkBackendError(f"{room} is already open; choose another room")
         answer_counts: list[int] = []
-        world.players.quiz(room, KEEPS[keep], answer_counts.append)
+        world.players.quiz(room, KEEPS[storage_mode], answer_counts.append)
         self._run_until(
             lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} to acknowledge its answers"
         )
-        self._quizzes[room] = (KEEPS[keep], answer_counts[0])
+        self._quizzes[room] = (KEEPS[storage_mode], answer_counts[0])
         self._count(world, room)
-        return f"{room} has acknowledged {answer_counts[0]} answers (kept: {keep})"
+        return f"{room} has acknowledged {answer_counts[0]} answers (kept: {storage_mode})"
 
     def _count(self, world: WatchedWorld, room: str) -> str:
         if room not in self._quizzes:
@@ -216,12 +216,12 @@ class SimulatedBackend:
         )
         return f"counted the answers in {room}"
 
-    def _audit(self, world: AuditedWorld) -> str:
-        with world.auditing():
+    def _audit_writes(self, world: AuditedSimulation) -> str:
+        with world.tolerate_one_node_down():
             description = "a stable cluster; end the faults before `audit`"
             self._run_until(world.is_stable, AUDIT_WITHIN_US, description)
             audits = world.players.audits
-            world.players.audit()
+            world.players.check_for_lost_writes()
             description = "the audit to finish"
             self._run_until(lambda: world.players.audits > audits, AUDIT_WITHIN_US, description)
         self.play(SECOND // 2)  # Wait for the next workload report.
@@ -237,12 +237,12 @@ class SimulatedBackend:
         world = self._watched.world
         world.run(world.now + duration_us)
 
-    def _run_until(self, condition: Callable[[], bool], within_us: int, description: str) -> None:
-        end = self.now + within_us
+    def _run_until(self, condition: Callable[[], bool], timeout_us: int, description: str) -> None:
+        end = self.now + timeout_us
         while not condition():
             if self.now >= end:
                 raise TalkBackendError(
-                    f"timed out after {within_us / SECOND:g} virtual seconds while waiting for "
+                    f"timed out after {timeout_us / SECOND:g} virtual seconds while waiting for "
                     f"{description}"
                 )
             self.play(STEP_US)

@@ -13,13 +13,13 @@ from contextlib import contextmanager
 from cluster.sim.interactive.session import HARMLESS, WatchedWorld
 
 
-class AuditedWorld(WatchedWorld):
+class AuditedSimulation(WatchedWorld):
     """The simulation of a slide's cluster."""
 
     _auditing = False
 
     @contextmanager
-    def auditing(self) -> Generator[None]:
+    def tolerate_one_node_down(self) -> Generator[None]:
         """Treat the cluster as stable during the `with` block even if one node is down."""
         self._auditing = True
         try:

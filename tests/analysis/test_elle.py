@@ -15,8 +15,8 @@ from cluster.analysis.exports import (
     ElleFile,
     JepsenOp,
     OpInterval,
-    elle_files,
-    history_of,
+    build_jepsen_history,
+    export_elle_files,
     pair_with_completions,
 )
 
@@ -32,7 +32,7 @@ def rows(export: ElleFile) -> list[dict[str, Any]]:
 
 
 def test_register_is_exported_as_single_step_transactions() -> None:
-    history = history_of(
+    history = build_jepsen_history(
         [
             span("write", "a", begun=1),
             span("read", None, "a", begun=3),
@@ -40,7 +40,7 @@ def test_register_is_exported_as_single_step_transactions() -> None:
             span("write", "b", begun=7, key="other"),
         ]
     )
-    (export,) = elle_files(history)
+    (export,) = export_elle_files(history)
     assert (export.name, export.model) == ("rw-register.json", "rw-register")
     assert (export.operations, export.left_out) == (4, 0)
     found = rows(export)
@@ -63,7 +63,7 @@ def test_register_is_exported_as_single_step_transactions() -> None:
 
 
 def test_operations_that_a_register_cannot_express_are_omitted_and_counted() -> None:
-    history = history_of(
+    history = build_jepsen_history(
         [
             span("write", "a", begun=1),
             span("read", None, ["a", "b"], begun=3),
@@ -71,20 +71,22 @@ def test_operations_that_a_register_cannot_express_are_omitted_and_counted() -> 
             span("delete", None, begun=7, key="gone"),
         ]
     )
-    (export,) = elle_files(history)
+    (export,) = export_elle_files(history)
     assert (export.operations, export.left_out) == (1, 3)
     assert [row["value"] for row in rows(export)] == [[["w", "k", 1]]] * 2
 
 
 def test_key_that_was_only_read_is_exported_as_an_empty_register() -> None:
-    history = history_of([span("write", "a", begun=1), span("read", None, begun=3, key="empty")])
-    (export,) = elle_files(history)
+    history = build_jepsen_history(
+        [span("write", "a", begun=1), span("read", None, begun=3, key="empty")]
+    )
+    (export,) = export_elle_files(history)
     assert (export.operations, export.left_out) == (2, 0)
     assert rows(export)[-1]["value"] == [["r", "empty", None]]
 
 
 def test_set_is_exported_as_adds_and_full_reads() -> None:
-    history = history_of(
+    history = build_jepsen_history(
         [
             span("add", "x", begun=1, key="s/1"),
             span("add", "y", begun=3, key="s/1"),
@@ -92,16 +94,16 @@ def test_set_is_exported_as_adds_and_full_reads() -> None:
             span("read", None, None, begun=7, key="s/1"),
         ]
     )
-    (export,) = elle_files(history)
+    (export,) = export_elle_files(history)
     assert (export.name, export.model) == ("set-full-s_1.json", "set-full")
     ends = [(row["f"], row["value"]) for row in rows(export) if row["type"] == "ok"]
     assert ends == [("add", 1), ("add", 2), ("read", [1, 2]), ("read", [])]
 
 
 def test_counter_is_exported_as_adds_unless_it_is_decremented() -> None:
-    rising = history_of([span("count", 3, begun=1), span("read", None, 3, begun=3)])
-    falling = history_of([span("count", -3, begun=1), span("read", None, -3, begun=3)])
-    (export,) = elle_files(rising)
+    rising = build_jepsen_history([span("count", 3, begun=1), span("read", None, 3, begun=3)])
+    falling = build_jepsen_history([span("count", -3, begun=1), span("read", None, -3, begun=3)])
+    (export,) = export_elle_files(rising)
     assert export.model == "counter"
     assert [(row["f"], row["value"]) for row in rows(export)] == [
         ("add", 3),
@@ -109,12 +111,12 @@ def test_counter_is_exported_as_adds_unless_it_is_decremented() -> None:
         ("read", None),
         ("read", 3),
     ]
-    (left,) = elle_files(falling)
+    (left,) = export_elle_files(falling)
     assert (left.operations, left.left_out) == (0, 2)
 
 
 def test_write_with_unknown_outcome_is_info_and_its_process_is_not_reused() -> None:
-    history = history_of(
+    history = build_jepsen_history(
         [
             span("write", "a", begun=1, ended=2, end="info"),
             span("write", "b", begun=3, ended=None),
@@ -147,7 +149,7 @@ def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: i
         )
         for s in spans
     ]
-    history = history_of(spans)
+    history = build_jepsen_history(spans)
     assert [op.index for op in history] == list(range(120))
     assert [op.at for op in history] == sorted(op.at for op in history)
     busy: set[int] = set()
@@ -169,5 +171,7 @@ def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: i
 
 def test_each_invocation_is_paired_with_its_completion() -> None:
     spans = [span("write", i, begun=i, ended=i + 5) for i in range(10)]
-    told: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(history_of(spans))
+    told: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(
+        build_jepsen_history(spans)
+    )
     assert all(end is not None and end.value == begun.value for begun, end in told)

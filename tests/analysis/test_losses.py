@@ -7,8 +7,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.analysis.history import ClientOperation, RunHistory
-from cluster.analysis.losses import KeyHistory, counts_missing
-from cluster.analysis.measures import measure
+from cluster.analysis.losses import KeyHistory, count_lost_increments
+from cluster.analysis.measures import compute_run_metrics
 from tests.analysis.histories import count, delete, read, refused, story, twice, write
 
 
@@ -26,7 +26,7 @@ def lost(*operations: ClientOperation, found: tuple[str, ...], siblings: bool = 
 def stale(*operations: ClientOperation, siblings: bool = False) -> list[tuple[int, str]]:
     return [
         (s.read.number, s.missed.value or "delete")
-        for s in key_history(*operations, siblings=siblings).stale()
+        for s in key_history(*operations, siblings=siblings).find_stale_reads()
     ]
 
 
@@ -193,20 +193,20 @@ def test_value_read_before_its_write_begins_is_unexplained() -> None:
 def test_incomplete_history_reports_no_anomalies_for_unknown_values() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
     assert not key_history(*ops, complete=False).unexplained_values(("older",))
-    assert not key_history(*ops, complete=False).stale()
+    assert not key_history(*ops, complete=False).find_stale_reads()
     assert not key_history(*ops, complete=False).lost(("older",))
-    assert key_history(*ops).stale()
+    assert key_history(*ops).find_stale_reads()
 
 
 def test_counter_deficit_excludes_updates_with_unknown_outcomes() -> None:
     counts = count(5, 0, 10), count(3, 20, 30), count(-2, 40), refused(count(9, 60, 70))
-    assert counts_missing(counts, 8) == 0
-    assert counts_missing(counts, 6) == 0
-    assert counts_missing(counts, 4) == 2
+    assert count_lost_increments(counts, 8) == 0
+    assert count_lost_increments(counts, 6) == 0
+    assert count_lost_increments(counts, 4) == 2
 
 
 def test_unreadable_key_is_counted_as_unread_and_not_as_lost() -> None:
-    made = measure(
+    made = compute_run_metrics(
         RunHistory(story(write("a", 0, 10), write("b", 0, 10, key="j")), final={"j": ()})
     )
     assert (made.acknowledged, made.unread, made.lost_count) == (2, 1, 1)
@@ -214,12 +214,12 @@ def test_unreadable_key_is_counted_as_unread_and_not_as_lost() -> None:
 
 
 def test_key_with_only_failed_reads_has_no_anomalies() -> None:
-    made = measure(RunHistory(story(refused(read(0, 10))), final={"k": ()}))
+    made = compute_run_metrics(RunHistory(story(refused(read(0, 10))), final={"k": ()}))
     assert (made.acknowledged, made.reads, made.unexplained_count) == (0, 0, 0)
 
 
 def test_counters_and_sets_are_not_checked_as_registers() -> None:
-    made = measure(
+    made = compute_run_metrics(
         RunHistory(
             story(count(5, 0, 10), read(20, 30, "5", key="c")), totals={"c": 2}, final={"c": ()}
         )
@@ -287,7 +287,7 @@ def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
             w.ended < r.invoked and not accounts(r.read_values, w, r.ended) for w in acknowledged
         )
     ]
-    assert sorted(s.read.number for s in made.stale()) == sorted(stale_reads)
+    assert sorted(s.read.number for s in made.find_stale_reads()) == sorted(stale_reads)
 
 
 @pytest.mark.wording

@@ -11,7 +11,7 @@ import pytest
 from cluster.analysis.availability import Availability, Outage
 from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.masters import MasterHistory, MasterSpan, dual_master_us, shared_terms
-from cluster.analysis.measures import Measures, count_moves, measure
+from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_moves
 from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
 from cluster.lab.lab_facts import LAB
@@ -23,8 +23,10 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 def check_history(
     *operations: ClientOperation, within_us: int = 0, began: int = 0, until: int = 0
-) -> Measures:
-    return measure(RunHistory(story(*operations), began=began, until=until), 100, within_us)
+) -> RunMetrics:
+    return compute_run_metrics(
+        RunHistory(story(*operations), began=began, until=until), 100, within_us
+    )
 
 
 # --- availability ------------------------------------------------------------------------------
@@ -200,7 +202,7 @@ def test_move_is_a_replica_on_a_node_that_had_none() -> None:
     made = count_moves(before, after)
     assert (made.keys, made.replicas, made.keys_moved, made.replicas_moved) == (3, 6, 2, 3)
     assert made.avoidable_moves == 0
-    assert made.keys_share == 2 / 3
+    assert made.moved_keys_fraction == 2 / 3
 
 
 def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
@@ -209,7 +211,7 @@ def test_move_between_existing_members_is_counted_as_unnecessary() -> None:
 
 
 def test_nothing_moves_without_placement_tables() -> None:
-    assert check_history().moved.keys_share == 0.0
+    assert check_history().moved.moved_keys_fraction == 0.0
 
 
 # --- incremental measurement and cost -------------------------------------------------------------
@@ -234,7 +236,7 @@ def test_incremental_and_batch_measurements_agree() -> None:
     seed = 5
     print(f"seed {seed}")
     operations = many(seed, 2_000, 50)
-    whole = measure(RunHistory(operations))
+    whole = compute_run_metrics(RunHistory(operations))
     running = Availability(whole.began)
     for op in sorted((d for d in operations if d.ended), key=lambda d: d.ended):
         running.add(op)
@@ -252,8 +254,8 @@ def test_twenty_thousand_operations_are_measured_quickly() -> None:
     for siblings in (False, True):
         evidence = RunHistory(many(seed, 20_000, 100), siblings=siblings, until=20 * SECOND)
         began = process_time()
-        made = measure(evidence)
+        made = compute_run_metrics(evidence)
         took = process_time() - began
         print(f"{took:.3f} s, {made.stale_count} stale")
-        assert made.total.tried == 20_000
+        assert made.total.attempted_count == 20_000
         assert took < 1.0  # 0.2 s on an idle machine; the target is 0.3 s

@@ -22,7 +22,7 @@ LATE = 3_000
 def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int = LATE) -> list[int]:
     """Feed one fact per second, and return the offsets that are reported."""
     moments = range(began, began + lasting_s * SECOND, SECOND)
-    found = [clocks.measure(N1, at + ahead, at + late) for at in moments]
+    found = [clocks.update_offset(N1, at + ahead, at + late) for at in moments]
     return [news for news in found if news is not None]
 
 
@@ -30,7 +30,7 @@ def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int =
 def test_clock_offset_is_detected_from_the_first_fact_and_reported_once(ahead: int) -> None:
     clocks = NodeClocks()
     assert told(clocks, ahead, START, 60) == [ahead - LATE]
-    assert clocks.ahead_us(N1) == ahead - LATE
+    assert clocks.clock_ahead_us(N1) == ahead - LATE
 
 
 def test_small_clock_offsets_are_ignored() -> None:

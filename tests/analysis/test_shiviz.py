@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from cluster.analysis.exports import PARSER, shiviz_log
+from cluster.analysis.exports import PARSER, format_shiviz_log
 from cluster.config import DEMO
 from cluster.facts import Fact, MessageReceived, MessageSent, NodeStopped, Payload
 from cluster.messages import PutRequest
@@ -49,7 +49,7 @@ def below(a: Clock, b: Clock) -> bool:
 
 
 def test_message_orders_only_its_send_and_receive_events() -> None:
-    log = shiviz_log(
+    log = format_shiviz_log(
         [
             fact("n1", 1, 10, sent(1, "n2")),
             fact("n3", 1, 11, sent(1, "n1")),
@@ -69,12 +69,14 @@ def test_message_orders_only_its_send_and_receive_events() -> None:
 
 
 def test_clock_skew_does_not_change_the_causal_order() -> None:
-    log = shiviz_log([fact("n2", 1, 5, received("n1", 1)), fact("n1", 1, 900, sent(1, "n2"))])
+    log = format_shiviz_log(
+        [fact("n2", 1, 5, received("n1", 1)), fact("n1", 1, 900, sent(1, "n2"))]
+    )
     assert [host for host, _, _ in parsed(log)] == ["n1", "n2"]
 
 
 def test_receive_without_a_known_send_is_a_local_event() -> None:
-    log = shiviz_log([fact("n2", 1, 5, received("n1", 1))])
+    log = format_shiviz_log([fact("n2", 1, 5, received("n1", 1))])
     assert parse_events(log) == [("n2", {"n2": 1}, "1 n1")]
 
 
@@ -86,20 +88,20 @@ def test_contradictory_facts_are_still_exported() -> None:
         fact("n2", 1, 1, received("n1", 1)),
         fact("n2", 2, 2, sent(1, "n1")),
     ]
-    assert len(parsed(shiviz_log(facts))) == 4
+    assert len(parsed(format_shiviz_log(facts))) == 4
 
 
 def test_internal_events_are_exported_on_request() -> None:
     facts = [fact("n1", 1, 1, NodeStopped("two\nlines"))]
-    assert shiviz_log(facts) == PARSER + "\n\n"
-    ((host, clock, event),) = parsed(shiviz_log(facts, messages_only=False))
+    assert format_shiviz_log(facts) == PARSER + "\n\n"
+    ((host, clock, event),) = parsed(format_shiviz_log(facts, messages_only=False))
     assert (host, clock) == ("n1", {"n1": 1})
     assert event.startswith("node.stop ")
 
 
 def test_duplicate_fact_is_exported_once() -> None:
     one = fact("n1", 1, 1, sent(1, "n2", key="k", about="n3"))
-    assert parse_events(shiviz_log([one, one])) == [("n1", {"n1": 1}, "1 n2 n3")]
+    assert parse_events(format_shiviz_log([one, one])) == [("n1", {"n1": 1}, "1 n2 n3")]
 
 
 def test_simulated_trace_has_gapless_clocks_and_sends_precede_receives() -> None:
@@ -109,9 +111,9 @@ def test_simulated_trace_has_gapless_clocks_and_sends_precede_receives() -> None
         world.call("n1", PutRequest(b"key%d" % i, b"v"))
     world.kill("n3")
     world.run(2)
-    events = parsed(shiviz_log(world.facts))
+    events = parsed(format_shiviz_log(world.facts))
     assert len(events) > 300
-    ((_, _, sample),) = parsed(shiviz_log([fact("n1", 1, 1, sent(1, "n2"))]))
+    ((_, _, sample),) = parsed(format_shiviz_log([fact("n1", 1, 1, sent(1, "n2"))]))
     send_verb = sample.split()[0]
     counts: Clock = {}
     sends: dict[tuple[str, str], Clock] = {}
@@ -135,7 +137,7 @@ def test_wording_of_events() -> None:
         fact("n2", 1, 2, received("n1", 1)),
         fact("n2", 2, 3, sent(2, "n1", key="k", about="n3")),
     ]
-    assert [event for _, _, event in parsed(shiviz_log(facts))] == [
+    assert [event for _, _, event in parsed(format_shiviz_log(facts))] == [
         "sends ping 1 to n2",
         "receives ping 1 from n1",
         "sends ping 2 to n1 of k about n3",

@@ -18,7 +18,7 @@ from cluster.effects import Response
 from cluster.facts import Fact, NodeStopped
 from cluster.inputs import Request
 from cluster.messages import Refusal
-from cluster.runtime.feeds import FactLog, Observer, TopicListener, TopicListeners
+from cluster.runtime.feeds import FactLog, FactLogReader, TopicListener, TopicListeners
 from cluster.runtime.network import addresses
 from cluster.values.faults import FaultKind
 from cluster.values.members import Address, NodeId
@@ -72,8 +72,8 @@ class FakeNode:
     async def snapshot(self) -> tuple[Fact, int]:
         return fact(self.seq), self.log.end
 
-    def observe(self, since: tuple[int, int] | None, /) -> Observer:
-        return Observer(self, since)
+    def observe(self, since: tuple[int, int] | None, /) -> FactLogReader:
+        return FactLogReader(self, since)
 
     async def listen(self, topic: str, /) -> TopicListener | Refusal:
         if topic == "refused":

@@ -11,7 +11,7 @@ import pytest
 
 from cluster.api.http_client import LocalApiClient
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.lab_facts import LabFacts
+from cluster.lab.lab_facts import LabFactEmitter
 from cluster.values.members import NodeId
 from tests.client.support import ENVIRONMENT
 from tests.real.stage import stage
@@ -78,7 +78,7 @@ async def test_room_that_prints_a_lot_or_loops_forever_does_not_block_the_node(
         "        return message\n"
         "print('loaded')\n"
     )
-    lab = Lab(LabOptions(nodes=1, rooms=str(file)), LabFacts(lambda _fact: None))
+    lab = Lab(LabOptions(nodes=1, rooms=str(file)), LabFactEmitter(lambda _fact: None))
     try:
         await lab.start()
         node = LocalApiClient(lab.addresses()[0].http_address)

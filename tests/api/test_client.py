@@ -244,10 +244,10 @@ async def test_room_call_that_times_out_has_an_unknown_outcome() -> None:
     ask = RoomRequest("room-7", "call", b"{}")
     async with server(lambda _call: None) as node:
         client = PeerClient(node.address, timeout_s=0.03)
-        answer = await client.room(ask)
+        answer = await client.send_room_request(ask)
         assert isinstance(answer, Refusal)
         assert (answer.status, answer.error) == (504, "unknown")
         await client.close()
-    nobody = await PeerClient(node.address).room(ask)
+    nobody = await PeerClient(node.address).send_room_request(ask)
     assert isinstance(nobody, Refusal)
     assert (nobody.status, nobody.error) == (503, "unreachable")

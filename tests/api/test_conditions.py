@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 import masterless
-from cluster.api.routes_kv import context_header
+from cluster.api.routes_kv import encode_context_header
 from cluster.config import ArchitectureConfig
 from cluster.effects import Response
 from cluster.inputs import Request
@@ -158,7 +158,7 @@ async def test_if_match_fails_on_a_topic(method: str) -> None:
 
 
 def test_etag_does_not_depend_on_the_order_of_actors() -> None:
-    assert context_header({"a": 1, "b": 2}) == context_header({"b": 2, "a": 1})
+    assert encode_context_header({"a": 1, "b": 2}) == encode_context_header({"b": 2, "a": 1})
 
 
 def test_delete_after_an_empty_read_keeps_a_later_write(default: masterless.Client) -> None:

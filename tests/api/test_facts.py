@@ -185,7 +185,7 @@ async def test_observer_limit_holds_for_concurrent_connections(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(facts_module, "OBSERVERS_MAX", 2)
-    feeds, asked = facts_module.FactFeeds(FakeNode()), HttpRequest("GET", "/facts", "", {})
+    feeds, asked = facts_module.FactWebSockets(FakeNode()), HttpRequest("GET", "/facts", "", {})
 
     async def send(_message: bytes | str) -> None: ...
 

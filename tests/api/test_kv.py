@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.api.client import Answer
-from cluster.api.routes_kv import context_header, parse_context_header
+from cluster.api.routes_kv import encode_context_header, parse_context_header
 from cluster.config import ArchitectureConfig
 from cluster.effects import Response
 from cluster.inputs import Request
@@ -56,7 +56,7 @@ async def test_put_forwards_its_arguments_and_returns_the_proof() -> None:
         "/kv/a%2Fb%00/c?w=3&pw=1",
         b"\x00raw\xff",
         Content_Type="image/png",
-        X_Masterless_Context=context_header(CONTEXT),
+        X_Masterless_Context=encode_context_header(CONTEXT),
     )
     status, headers, body = await ask(node, OK, sent)
     assert node.asked == [PutRequest(b"a/b\0/c", b"\x00raw\xff", "image/png", CONTEXT, 3, 1)]
@@ -174,7 +174,7 @@ async def test_context_with_an_out_of_range_counter_is_rejected() -> None:
     node = FakeNode()
     async with window(node) as address:
         for counter in (2**53, 0):
-            context = context_header({"n1.1.1": counter})
+            context = encode_context_header({"n1.1.1": counter})
             asked = http("PUT", "/kv/k", b"v", X_Masterless_Context=context)
             status, _, said = parse(await exchange(address, asked))
             assert (status, msgspec.json.decode(said)["error"]) == (400, "bad header")
@@ -183,7 +183,7 @@ async def test_context_with_an_out_of_range_counter_is_rejected() -> None:
 
 async def test_delete_forwards_its_context() -> None:
     node = FakeNode()
-    sent = http("DELETE", "/kv/a?w=1", X_Masterless_Context=context_header(CONTEXT))
+    sent = http("DELETE", "/kv/a?w=1", X_Masterless_Context=encode_context_header(CONTEXT))
     status, _, _ = await ask(node, OK, sent)
     assert node.asked == [DeleteRequest(b"a", CONTEXT, 1, 0)]
     assert status == 200
@@ -221,7 +221,7 @@ async def test_request_is_cancelled_when_the_client_disconnects() -> None:
 
 async def test_conditional_write_requires_the_majority_architecture() -> None:
     node = FakeNode()
-    tag = f'"{context_header(CONTEXT)}"'
+    tag = f'"{encode_context_header(CONTEXT)}"'
     got = await ask(node, read(live(b"x")), http("GET", "/kv/a"))
     assert got[1]["etag"] == tag
     assert (await ask(node, OK, http("PUT", "/kv/a", b"x", If_Match=tag)))[0] == 501
@@ -239,7 +239,7 @@ async def test_conditional_write_requires_the_majority_architecture() -> None:
 
 
 async def test_not_modified_keeps_the_headers_of_the_value() -> None:
-    tag = f'"{context_header(CONTEXT)}"'
+    tag = f'"{encode_context_header(CONTEXT)}"'
     sent = http("GET", "/kv/a", If_None_Match=tag)
     status, headers, body = await ask(FakeNode(), read(live(b"x")), sent)
     assert (status, headers["etag"], body) == (304, tag, b"")

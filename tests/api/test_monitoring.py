@@ -54,7 +54,7 @@ async def test_metrics_report_operations_and_membership() -> None:
         assert value["masterless_operation_duration_seconds_count", "get"] == 40
         assert value["masterless_members", "dead"] == 1
         assert value["masterless_partitions_short",] == 0
-        assert value["masterless_hints", "n3"] == world.node("n1").hints.depth(N3)
+        assert value["masterless_hints", "n3"] == world.node("n1").hints.count_for_target(N3)
         world.call("n1", ForgetCommand((N3,)))
         body = parse(await exchange(address, http("GET", "/metrics")))[2]
         assert b'members{state="left"} 0.0' in body

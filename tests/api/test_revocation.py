@@ -69,7 +69,7 @@ async def test_reducing_a_scope_ends_a_feed_that_needs_it(token_file: Path) -> N
         pytest.fail("the feed sends nothing")
 
     request = HttpRequest("GET", "/", "", bearer(REVOKED))
-    feed = asyncio.ensure_future(Tokens(token_file).guard(endless, request, "write")(send))
+    feed = asyncio.ensure_future(Tokens(token_file).guard_stream(endless, request, "write")(send))
     await opened.wait()
     rewrite(token_file, f"read {REVOKED}\n")
     done, _ = await asyncio.wait((feed,), timeout=20)

@@ -181,7 +181,7 @@ async def test_maximum_message_size_is_accepted() -> None:
 @given(st.text(alphabet="ab.%/~ 0\n2ä", max_size=70))
 def test_room_name_is_valid_or_rejected(name: str) -> None:
     try:
-        taken = rooms.room_name(name)
+        taken = rooms.decode_room_name(name)
     except HttpError:
         return
     assert 0 < len(taken) <= 64

@@ -92,7 +92,7 @@ async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None
                 number += 1
                 node.listeners.deliver(item(number, b"x" * 50_000), 0)
                 assert (await heard(quick))["number"] == number
-                missed = node.listeners.take_missed()
+                missed = node.listeners.take_missed_count()
         node.listeners.end()
         told = b'"missed":%d}' % missed
         assert told in await asyncio.wait_for(reader.read(-1), 5)

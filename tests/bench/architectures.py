@@ -25,7 +25,7 @@ from cluster.experiments.compare.expectations import (
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.compare.simulated import FUNCTION, ComparisonJob
 from cluster.sim.workers import WorkerPool
-from tui.cli.commands.sim import jobs, seed_range
+from tui.cli.commands.sim import parse_seed_range, parse_worker_count
 
 ENOUGH = 100
 """Number of seeds to run for an expectation that needn't hold for every seed."""
@@ -63,8 +63,8 @@ def sweep(
 def main() -> int:
     """Check the selected expectations."""
     parser = argparse.ArgumentParser(prog="python -m tests.bench.architectures")
-    parser.add_argument("--seeds", type=seed_range, default=range(1, 1_001))
-    parser.add_argument("--jobs", type=jobs, default=2)
+    parser.add_argument("--seeds", type=parse_seed_range, default=range(1, 1_001))
+    parser.add_argument("--jobs", type=parse_worker_count, default=2)
     usual, names = (
         [bar.name for bar in bars] for bars in (EXPECTATIONS, (*EXPECTATIONS, *KEPT_PROMISES))
     )

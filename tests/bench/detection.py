@@ -95,12 +95,12 @@ async def kills(nodes: int, repeats: int) -> bool:
             subject = on.lab.nodes.names()[1 + number % (nodes - 1)]
             await settled(on)
             trial = Trial(on, subject)
-            on.quiz.watch_gap()
+            on.quiz.start_measuring_ack_gap()
             await on.lab.kill(subject)
             await on.until(dead_to_all(on, subject), f"{subject} is marked as dead by all peers")
             at = trial.acted_at(FaultInjected)
             if not on.disk.stalled(at, now()):
-                outage.append(on.quiz.longest_gap_us() / US)
+                outage.append(on.quiz.longest_ack_gap_us() / US)
             suspected.append(trial.first_suspicion(at))
             dead.append(trial.last_to_hold(MemberState.DEAD, at))
             trial = Trial(on, subject)
@@ -125,12 +125,12 @@ async def hangs(nodes: int, repeats: int) -> bool:
             subject = on.lab.nodes.names()[1 + number % (nodes - 1)]
             await settled(on)
             trial = Trial(on, subject)
-            on.quiz.watch_gap()
+            on.quiz.start_measuring_ack_gap()
             await on.lab.pause(subject)
             await on.until(dead_to_all(on, subject), f"{subject} is marked as dead by all peers")
             at = trial.acted_at(FaultInjected)
             if not on.disk.stalled(at, now()):
-                outage.append(on.quiz.longest_gap_us() / US)
+                outage.append(on.quiz.longest_ack_gap_us() / US)
             dead.append(trial.last_to_hold(MemberState.DEAD, at))
             trial = Trial(on, subject)
             await on.lab.resume(subject)

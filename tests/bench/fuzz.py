@@ -46,7 +46,7 @@ from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.sent_bytes import COMPOUNDED
 from cluster.sim.clients.keys import KeyLog
 from cluster.sim.invariants.base import InvariantContext
-from cluster.sim.invariants.nodes import QueueInvariant
+from cluster.sim.invariants.nodes import QueueLimitInvariant
 from cluster.sim.simulator import START, World
 from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.members import Address, NodeId
@@ -193,7 +193,7 @@ class Fuzz:
     def _begin(self) -> None:
         self._world = formed(next(self._seeds))
         judged = InvariantContext(self._world, KeyLog(), NoDiskLost(), DEMO.data.write_quorum)
-        self._queues = QueueInvariant(judged)
+        self._queues = QueueLimitInvariant(judged)
 
     # --- callbacks of the handler-------------------------------------------------------------------
 
@@ -206,13 +206,13 @@ class Fuzz:
             return
         if isinstance(event.packet.body, ClientCall):
             self._world.ask(name, event.packet.body.request, lambda _answer: None)
-        self._world._feed(host, event)
+        self._world._deliver_input(host, event)
 
     def rejected(self, reason: DropReason, peer: str, detail: str) -> None:
         self.said[reason] += 1
         host = self._world.host("n1")
         if host.node is not None:
-            self._world._feed(host, Rejected(reason, peer, detail))
+            self._world._deliver_input(host, Rejected(reason, peer, detail))
 
     def datagram_from(self, name: NodeId, source: Address) -> None:
         pass
@@ -228,9 +228,9 @@ class Fuzz:
             self._put(damaged(self._rng, self._packets), SENDER)
             return
         if self._rng.random() < 0.5:
-            self._put(member.seal(damaged(self._rng, self._packets), SENDER), SENDER)
+            self._put(member.encrypt(damaged(self._rng, self._packets), SENDER), SENDER)
         else:
-            sealed = member.seal(self._rng.choice(self._packets), SENDER)
+            sealed = member.encrypt(self._rng.choice(self._packets), SENDER)
             self._put(damaged(self._rng, [sealed]), SENDER)
         answers, self._socket.sent = self._socket.sent, []
         for answer in answers:
@@ -260,7 +260,7 @@ class Fuzz:
             if host.node is None:
                 self.said["nodes exited"] += 1
                 if host.halted is not None and host.halted.kind in ("forgotten", "newer-disk"):
-                    self._world.wipe(name)
+                    self._world.wipe_disk(name)
                 self._world.start(name, tuple(other for other in NAMES if other != name))
 
 

@@ -36,7 +36,7 @@ from tests.bench.dashboard import ROOT, drain, spawn
 from tests.bench.figures import figure
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
-from tui.dashboard.heap import configure_collector
+from tui.dashboard.heap import configure_gc
 from tui.names import TAB_DIGITS
 from tui.recording.reader import Recording
 
@@ -85,7 +85,7 @@ def seconds_of_facts(path: Path) -> Iterator[list[Fact]]:
     recording = Recording(path)
     begin = recording.begin_us + STARTUP_S * SECOND
     first, last = recording.position_at(begin), recording.position_at(begin + ROUND_S * SECOND)
-    startup, repeated = recording.between(0, first), recording.between(first, last)
+    startup, repeated = recording.facts_between(0, first), recording.facts_between(first, last)
     del recording
     yield startup
     facts_per_round = Counter[str](fact.node for fact in repeated)
@@ -113,7 +113,7 @@ def run_dashboard(recording: Path, minutes: int, report: Path) -> None:
             await asyncio.Event().wait()
 
     async def begin(_take: FactSink) -> tuple[FactSource, None]:
-        configure_collector()
+        configure_gc()
         return Idle(), None
 
     class Accelerated(MasterlessApp):

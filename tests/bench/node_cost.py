@@ -24,7 +24,7 @@ from cluster.api.http_client import HttpApiClient
 from cluster.config import ProfileName
 from cluster.facts import PulseReported
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.lab_facts import LabFacts
+from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import ANY_PORT, NodeStart, start_node
 from cluster.runtime.process import kill_child
 from cluster.values.members import Address, NodeId
@@ -70,7 +70,7 @@ async def starts(repeats: int) -> bool:
 
 async def idle(profile: ProfileName, nodes: int, seconds: float) -> bool:
     """Measure a converged cluster that has no clients and no observers."""
-    lab = Lab(LabOptions(nodes=nodes, profile=profile), LabFacts(lambda _: None))
+    lab = Lab(LabOptions(nodes=nodes, profile=profile), LabFactEmitter(lambda _: None))
     try:
         ready = await lab.start()
         await asyncio.sleep(5)  # Exclude the work of start-up.
@@ -112,7 +112,7 @@ async def _memory(nodes: int, seconds: float) -> list[tuple[str, list[float], st
     server = await asyncio.create_subprocess_exec(
         sys.executable, "-m", "tests.bench.bare.server", stdin=PIPE, stdout=PIPE
     )
-    lab = Lab(LabOptions(nodes=nodes, profile="lan"), LabFacts(lambda _: None))
+    lab = Lab(LabOptions(nodes=nodes, profile="lan"), LabFactEmitter(lambda _: None))
     try:
         assert server.stdout is not None
         await server.stdout.readline()

@@ -38,7 +38,7 @@ from typing import Final, Literal, get_args
 from msgspec.structs import replace
 
 from cluster.analysis.history import RunHistory
-from cluster.analysis.measures import measure
+from cluster.analysis.measures import compute_run_metrics
 from cluster.api.client import Call, PeerClient
 from cluster.config import DEMO, SECOND
 from cluster.effects import Response
@@ -46,12 +46,12 @@ from cluster.encryption import Keyring
 from cluster.experiments.compare.real import SLACK_S, ProcessNodes
 from cluster.experiments.compare.schedules import CLIENT_TIMEOUT_US
 from cluster.messages import GetRequest, ReadResponse, WriteResponse
-from cluster.sim.clients.keys import KeyOperation, MixedClients, values_of
+from cluster.sim.clients.keys import KeyOperation, MixedClients, live_values
 from cluster.sim.faults import Episode
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
-from cluster.sim.invariants.durability import SurvivalInvariant
-from cluster.sim.invariants.responses import AnswerInvariant
-from cluster.sim.invariants.typed_values import TypedValueInvariant
+from cluster.sim.invariants.durability import WriteSurvivalInvariant
+from cluster.sim.invariants.responses import ResponseInvariant
+from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.sim.options import draw_options
 from cluster.sim.schedules import STEP_US
 from cluster.sim.simulator import RandomStreams, World
@@ -267,9 +267,9 @@ class Judges:
         self._log = clients.history
         idle = World(0, DEMO)  # These invariants don't access the nodes.
         judged = InvariantContext(idle, clients.history, NoDiskLost(), DEMO.data.write_quorum)
-        self._answers = AnswerInvariant(judged)
-        self._typed = TypedValueInvariant(judged)
-        self._survival = SurvivalInvariant(judged)
+        self._answers = ResponseInvariant(judged)
+        self._typed = CrdtValueInvariant(judged)
+        self._survival = WriteSurvivalInvariant(judged)
         self.broken: set[str] = set()
         clients.listeners.append(self)
 
@@ -319,7 +319,7 @@ async def read_all(
                 answer = await nodes.call(name, GetRequest(key.encode()))
                 if isinstance(answer, ReadResponse):
                     judges.check_key(key, answer.versions, f"the last read at {name}")
-                    final[key] = values_of(answer.versions)
+                    final[key] = live_values(answer.versions)
                     break
                 await asyncio.sleep(1)
 
@@ -390,7 +390,7 @@ def tell(
 ) -> bool:
     log = clients.history
     plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
-    registers = measure(RunHistory(plain, final=final, siblings=True))
+    registers = compute_run_metrics(RunHistory(plain, final=final, siblings=True))
     updates = sum(
         op.outcome == "ok" for key in log.changes for op in log.updates(key) if op.changes
     )

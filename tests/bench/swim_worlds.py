@@ -58,7 +58,7 @@ def acquainted(members: int, seed: int, config: Config, *, in_step: bool = False
     for name in sorted(names, key=lambda n: (delay[n], n)):
         world.run(START + delay[name])
         world.start(name)
-    claims = [node(world, name).members.own for name in names]
+    claims = [node(world, name).members.own_claim for name in names]
     for name in names:
         roster = node(world, name).members.roster
         for claim in claims:
@@ -110,7 +110,7 @@ def _accuse(world: World, subject: NodeId) -> None:
     The member's direct response is lost, so only its gossip and its probes spread the update.
     """
     accused = node(world, subject)
-    claim = replace(accused.members.own, state=MemberState.SUSPECT)
+    claim = replace(accused.members.own_claim, state=MemberState.SUSPECT)
     packet = Packet(
         LAN.cluster, NodeId("stranger"), 1, 1, 0, False, Gossip(), (claim,), accused.identity.value
     )
@@ -254,9 +254,9 @@ def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
     world.watchers.append(watch)
     end = world.now + stress.seconds * SECOND
     while world.now < end:
-        _for_each(chosen, world.clog if stress.way == "clogged" else world.pause)
+        _for_each(chosen, world.block_messages if stress.way == "clogged" else world.pause)
         world.run(min(end, world.now + stress.paused_us))
-        _for_each(chosen, world.unclog if stress.way == "clogged" else world.resume)
+        _for_each(chosen, world.unblock_messages if stress.way == "clogged" else world.resume)
         world.run(world.now + stress.awake_us)
     world.run(world.now + 10 * SECOND)
     return Accusations(**counts)

@@ -20,7 +20,7 @@ from cluster.values.rooms import Token
 from cluster.values.snapshot import RoomRow, RoomState
 from tests.tui.story import story
 from tests.world import World
-from tui.cli.cluster_queries import NodeRecords
+from tui.cli.cluster_queries import FailureHistory
 from tui.cli.commands.flow import pipeline_request
 from tui.cli.errors import CommandError, CommandErrorKind
 from tui.cli.text.incidents import IncidentsDocument, incidents
@@ -76,7 +76,7 @@ FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
 def incidents_at(at: int, tell: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
     """Return the incident report at one moment of a scenario, without the facts about injected faults."""
     facts = [f for f in tell() if f.at <= at and f.node not in (LAB, OBSERVER)]
-    return incidents(NodeRecords(facts, FIVE, [], {}), at)
+    return incidents(FailureHistory(facts, FIVE, [], {}), at)
 
 
 def view_of(world: World) -> ClusterView:

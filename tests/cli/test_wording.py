@@ -16,7 +16,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.api.routes_rooms import describe_rooms
 from cluster.effects import ClusterRooms
 from cluster.inputs import DrainCommand
-from cluster.lab.demo import Ready, _format_ready
+from cluster.lab.demo import Ready, _format_ready_line
 from cluster.store.ring import PlanError
 from cluster.values.members import NodeId
 from tests.cli.scenarios import (
@@ -38,13 +38,19 @@ from tests.tui.story import (
     story,
     view_at,
 )
-from tui.cli.cluster_queries import NodeRecords
+from tui.cli.cluster_queries import FailureHistory
 from tui.cli.errors import CommandError
 from tui.cli.http_requests import send_request
 from tui.cli.text.flow import PipelineWatch, merge_flows
 from tui.cli.text.incidents import incidents, incidents_text
-from tui.cli.text.kv import KvResponse, kv_notes
-from tui.cli.text.partitions import forget_preview, plan_for, plan_text, transfers, transfers_text
+from tui.cli.text.kv import KvResponse, kv_stderr_lines
+from tui.cli.text.partitions import (
+    node_removal_preview,
+    plan_rebalance,
+    plan_text,
+    transfers,
+    transfers_text,
+)
 from tui.cli.text.rooms import explain_missing_rooms, rooms_text
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
@@ -99,7 +105,9 @@ def restart_wait() -> list[str]:
 
 
 def write_notes(verb: str, siblings: int) -> list[str]:
-    return kv_notes(KvResponse(verb, 200, "", "", json.dumps({"siblings": siblings}).encode()))
+    return kv_stderr_lines(
+        KvResponse(verb, 200, "", "", json.dumps({"siblings": siblings}).encode())
+    )
 
 
 def request_errors() -> list[str]:
@@ -118,12 +126,12 @@ def request_errors() -> list[str]:
 def plans_and_drain() -> list[str]:
     world = loaded(slow())
     view = view_of(world)
-    lines = plan_text(plan_for(view, world.now, (N4,), ()))
-    lines += plan_text(plan_for(view, world.now, (), (N3,)))
+    lines = plan_text(plan_rebalance(view, world.now, (N4,), ()))
+    lines += plan_text(plan_rebalance(view, world.now, (), (N3,)))
     for rejected in (
-        lambda: plan_for(view, world.now, (), (N4,)),
-        lambda: forget_preview(view, world.now, (N3,)),
-        lambda: forget_preview(view, world.now, (N4,)),
+        lambda: plan_rebalance(view, world.now, (), (N4,)),
+        lambda: node_removal_preview(view, world.now, (N3,)),
+        lambda: node_removal_preview(view, world.now, (N4,)),
     ):
         with pytest.raises(PlanError) as failure:
             rejected()
@@ -208,7 +216,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["126 hints delivered, recovered after"],
     ),
     "incidents-incomplete": (
-        lambda: incidents_text(incidents(NodeRecords([], [N1], [N4], {N1: 1_200}), QUIET)),
+        lambda: incidents_text(incidents(FailureHistory([], [N1], [N4], {N1: 1_200}), QUIET)),
         ["n4 is not responding, so its event history", "n1 has discarded 1,200 older events"],
     ),
     "transfers-none": (lambda: transfers_text([]), ["No partition transfers are in progress"]),
@@ -266,6 +274,6 @@ def test_output_contains_its_phrases(scenario: str) -> None:
 
 def test_up_prints_the_line_that_the_readme_shows() -> None:
     fields = {"name": "n1", "pid": 27750, "gossip": "127.0.0.1:57396", "window": "127.0.0.1:45083"}
-    line = _format_ready(msgspec.convert(fields | {"data": ""}, Ready), json=False)
+    line = _format_ready_line(msgspec.convert(fields | {"data": ""}, Ready), json=False)
     assert line == "n1  http   http://127.0.0.1:45083  gossip 127.0.0.1:57396  pid 27750"
     assert line in (Path(__file__).parents[2] / "README.md").read_text("utf-8")

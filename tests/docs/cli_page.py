@@ -10,7 +10,7 @@ from unittest import mock
 
 import masterless
 from tests.docs.markdown import anchor, code_list, fenced, page, sentence, table
-from tui.cli.commands.guide import absolute_command
+from tui.cli.commands.guide import absolute_command_line
 
 PROG = "./demo.sh"
 INTRODUCTION = """
@@ -39,7 +39,7 @@ def render() -> str:
             table(("Command", "Purpose"), overview),
             *sections,
         )
-        return text.replace(absolute_command(), "/path/to/demo.sh")
+        return text.replace(absolute_command_line(), "/path/to/demo.sh")
 
 
 def _subparsers(parser: argparse.ArgumentParser) -> argparse._SubParsersAction | None:

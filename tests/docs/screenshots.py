@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ARCHITECTURES
-from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchAnswer, WatchOrder
+from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchOrder, WatchResponse
 from cluster.sim.interactive.manual_requests import ManualRequest, ReplicaQuery
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.faults import FaultOrder
@@ -33,7 +33,7 @@ from tui.recording.reader import Recording
 from tui.recording.rec_format import TimelineStatus
 from tui.scene import CompareState, Scene
 from tui.screens.registry import paint_screen
-from tui.sources.simulated_keys import as_copies, with_result
+from tui.sources.simulated_keys import build_key_replicas, with_result
 from tui.view.key_inspection import Inspection
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView, Simulated
@@ -58,7 +58,7 @@ class Tutorial:
         self.now = 0
         self._send(Setup(SEED, nodes=5, rooms=40))
 
-    def _send(self, order: WatchOrder) -> WatchAnswer:
+    def _send(self, order: WatchOrder) -> WatchResponse:
         answer = self._session.answer(order)
         assert not answer.refused, answer.refused
         self.now = answer.now
@@ -90,7 +90,7 @@ class Tutorial:
     def inspect(self, key: str) -> Inspection:
         nodes = tuple(self.view.nodes)
         stored = self._send(ReplicaQuery(key.encode(), nodes)).stored
-        return Inspection(key, copies=as_copies(nodes, stored, self.now), offered=(key,))
+        return Inspection(key, copies=build_key_replicas(nodes, stored, self.now), offered=(key,))
 
     def scene(self, selected: NodeId | None = None) -> Scene:
         begin, marks = self._timeline.begin_us, tuple(self._timeline.marks)
@@ -112,7 +112,7 @@ def comparison() -> CompareState:
     """Return the Compare tab's state after one run of its default schedule."""
     schedule = CompareState().chosen
     orders = (compare.ComparisonJob(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
-    rows = [compare.play(order) for order in orders]
+    rows = [compare.simulate_and_evaluate(order) for order in orders]
     return CompareState(found={schedule: compare.build_comparison(schedule, SEED, 0, rows)})
 
 

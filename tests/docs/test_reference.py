@@ -10,8 +10,8 @@ from typing import get_args
 import pytest
 
 from cluster.api.http import HttpError, HttpRequest, Upgrade
-from cluster.api.routes_rooms import RoomShown, RoomsShown, TokenShown
-from cluster.api.routes_streams import FlowsShown
+from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomsShown
+from cluster.api.routes_streams import PipelineListJson
 from cluster.api.server import HttpApi
 from cluster.facts import Fact
 from cluster.messages import ErrorCode
@@ -86,10 +86,10 @@ def test_every_error_code_is_documented_with_a_status_that_the_source_uses() -> 
     ("schema", "struct"),
     [
         ("Fact", Fact),
-        ("FencingToken", TokenShown),
+        ("FencingToken", FencingTokenJson),
         ("Pipeline", FlowSpec),
-        ("PipelineList", FlowsShown),
-        ("Room", RoomShown),
+        ("PipelineList", PipelineListJson),
+        ("Room", RoomJson),
         ("RoomList", RoomsShown),
         ("Stage", StageSpec),
     ],

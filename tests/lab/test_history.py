@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.analysis.availability import Outage
 from cluster.analysis.linearizability.check import check_linearizable
-from cluster.analysis.measures import measure
+from cluster.analysis.measures import compute_run_metrics
 from cluster.lab.quiz_load import LoadHistory
 from tests.lab.test_workload import Board, new_workload, until
 
@@ -15,14 +15,14 @@ async def test_history_without_losses_reports_none() -> None:
     workload.start()
     await until(lambda: workload.acknowledged >= 100)
     await workload.pause()
-    await workload.audit()
+    await workload.check_lost_writes()
     await workload.stop()
     evidence = workload.history.to_run_history(
         siblings=False, until=max(op.ended for op in workload.history.operations.values())
     )
-    found = measure(evidence)
+    found = compute_run_metrics(evidence)
     assert found.acknowledged == workload.acknowledged
-    assert found.total.ok == found.total.tried == len(evidence.operations)
+    assert found.total.ok == found.total.attempted_count == len(evidence.operations)
     assert (found.lost_count, found.unread, found.stale_count, found.unexplained_count) == (
         0,
         0,
@@ -43,9 +43,9 @@ async def test_keys_missing_in_the_audit_are_reported_as_lost() -> None:
     lost, hidden = sorted(board.values)[3], sorted(board.values)[7]
     del board.values[lost]
     board.values[hidden] = b"junk"
-    audit = await workload.audit()
+    audit = await workload.check_lost_writes()
     await workload.stop()
-    found = measure(workload.history.to_run_history(siblings=True, until=0))
+    found = compute_run_metrics(workload.history.to_run_history(siblings=True, until=0))
     assert sorted(loss.write.key for loss in found.lost) == sorted(audit.missing) == [lost, hidden]
     assert [(n.key, n.value) for n in found.unexplained] == [(hidden, "junk")]
 
@@ -62,7 +62,10 @@ async def test_rejections_count_as_failed_and_unknown_outcomes_as_maybe() -> Non
     await workload.stop()
     total = workload.history.running.total
     assert (total.ok, total.maybe, total.failed) == (0, workload.maybe, workload.failed)
-    assert measure(workload.history.to_run_history(siblings=True, until=0)).availability == 0
+    assert (
+        compute_run_metrics(workload.history.to_run_history(siblings=True, until=0)).availability
+        == 0
+    )
 
 
 async def test_write_retried_after_an_unknown_outcome_is_marked_as_repeatable() -> None:
@@ -98,7 +101,7 @@ def test_evicting_old_operations_causes_no_false_violations() -> None:
     log.end(log.begin_operation("read", "k", 40), "ok", 45, ("a",))
     log.final = {"k": ("a",)}
     assert [op.value for op in log.operations.values()] == ["c", ""]
-    found = measure(log.to_run_history(siblings=False, until=50))
+    found = compute_run_metrics(log.to_run_history(siblings=False, until=50))
     assert (found.lost_count, found.stale_count, found.unexplained_count) == (0, 0, 0)
     assert log.running.total.ok == 4
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from cluster.facts import SnapshotTaken
 from cluster.inputs import SnapshotQuery
 from cluster.lab import cluster, readiness
-from cluster.lab.lab_facts import LabFacts
+from cluster.lab.lab_facts import LabFactEmitter
 from cluster.values.members import NodeId
 from cluster.values.snapshot import HintCount, TransferRow
 from masterless import Simulation
@@ -60,7 +60,7 @@ async def test_wait_continues_only_during_progress(
     monkeypatch.setattr(readiness, "_snapshot", snapshot)
     monkeypatch.setattr(readiness, "monotonic_ns", lambda: second * 1_000_000_000)
     monkeypatch.setattr(readiness, "POLL_INTERVAL_S", 0)
-    lab = cluster.Lab(cluster.LabOptions(nodes=1), LabFacts(lambda _fact: None))
+    lab = cluster.Lab(cluster.LabOptions(nodes=1), LabFactEmitter(lambda _fact: None))
     node = lab.nodes.new()
     monkeypatch.setattr(lab.nodes, "running", lab.nodes.present)
     monkeypatch.setattr(lab, "http_addresses_by_node", lambda: {node.name: node.http_address})

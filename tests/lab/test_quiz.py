@@ -4,33 +4,33 @@ from __future__ import annotations
 
 from random import Random
 
-from cluster.lab.ledger import AnswerLedger, Audit
-from cluster.lab.quiz_load import QuizScript
+from cluster.lab.ledger import AnswerLedger, LostWriteReport
+from cluster.lab.quiz_load import QuizAnswerGenerator
 
 
 def test_same_seed_gives_the_same_sequence() -> None:
-    one, two = QuizScript(Random(7), 400), QuizScript(Random(7), 400)
-    assert [one.next() for _ in range(900)] == [two.next() for _ in range(900)]
+    one, two = QuizAnswerGenerator(Random(7), 400), QuizAnswerGenerator(Random(7), 400)
+    assert [one.next_answer() for _ in range(900)] == [two.next_answer() for _ in range(900)]
 
 
 def test_keys_repeat_only_after_the_key_limit() -> None:
-    quiz = QuizScript(Random(1), 400)
-    first = [quiz.next() for _ in range(400)]
+    quiz = QuizAnswerGenerator(Random(1), 400)
+    first = [quiz.next_answer() for _ in range(400)]
     assert len({answer.key for answer in first}) == 400
     assert not any(answer.overwrites for answer in first)
-    second = [quiz.next() for _ in range(400)]
+    second = [quiz.next_answer() for _ in range(400)]
     assert {answer.key for answer in second} == {answer.key for answer in first}
     assert all(answer.overwrites for answer in second)
 
 
 def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() -> None:
     ledger = AnswerLedger()
-    ledger.attempted("k", b"A")
+    ledger.record_attempt("k", b"A")
     ledger.acknowledged("k", b"A")
     assert ledger.acceptable_values("k") == {b"A"}
-    ledger.attempted("k", b"B")
+    ledger.record_attempt("k", b"B")
     assert ledger.acceptable_values("k") == {b"A", b"B"}
-    ledger.attempted("k", b"C")
+    ledger.record_attempt("k", b"C")
     ledger.acknowledged("k", b"C")
     assert ledger.acceptable_values("k") == {b"B", b"C"}
     ledger.refused("k", b"B")
@@ -39,5 +39,5 @@ def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() ->
 
 
 def test_audit_lists_unreadable_keys() -> None:
-    assert Audit(3, (), ()).unreadable == ()
-    assert Audit(3, ("a",), ("b",)).unreadable == ("a", "b")
+    assert LostWriteReport(3, (), ()).unreadable == ()
+    assert LostWriteReport(3, ("a",), ("b",)).unreadable == ("a", "b")

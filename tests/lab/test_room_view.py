@@ -8,11 +8,11 @@ from random import Random
 
 import pytest
 
-from cluster.lab.room_load import RoomPlayers, RoomsOptions
+from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.values.members import NodeId
 from tests.real.stage import Stage, now, stage
 from tui.cli.http_requests import send_request
-from tui.status.details.room_lanes import home_of
+from tui.status.details.room_lanes import locate_room
 from tui.status.health.rooms import check_rooms
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real")]
@@ -24,7 +24,7 @@ def settled(on: Stage) -> bool:
     """Return whether each room runs once, on its home node."""
     found = check_rooms(on.view, now())
     rooms = on.view.rooms.by_name
-    homes = {name: home_of(on.view, name, now()) for name in rooms}
+    homes = {name: locate_room(on.view, name, now()) for name in rooms}
     return (
         found.total == ROOMS
         and found.healthy
@@ -53,7 +53,7 @@ async def told(on: Stage) -> dict[str, tuple[str, int]]:
 
 async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
     async with stage(5, answers_per_s=20) as on:
-        players = RoomPlayers(
+        players = QuizRoomWorkload(
             RoomsOptions(rooms=ROOMS, answers_per_s=40), Random(5), on.lab.addresses, on.lab.cluster
         )
         players.start()

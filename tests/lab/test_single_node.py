@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.lab.cluster import replicas_for
+from cluster.lab.cluster import replication_factor_for
 from cluster.lab.processes import NodeStart
 from cluster.values.members import Address, NodeId
 
@@ -13,7 +13,7 @@ from cluster.values.members import Address, NodeId
 def test_only_a_single_node_cluster_uses_one_replica(nodes: int, copies: int) -> None:
     here = Address("127.0.0.1:1")
     start = NodeStart(
-        NodeId("n1"), "data", "lab", "demo", here, here, replicas=replicas_for(nodes)
-    ).command()
+        NodeId("n1"), "data", "lab", "demo", here, here, replicas=replication_factor_for(nodes)
+    ).command_line()
     told = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3
     assert told == copies

@@ -10,8 +10,8 @@ import pytest
 
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
-from cluster.lab.lab_facts import LabError, LabFacts
-from cluster.lab.ledger import Audit
+from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.ledger import LostWriteReport
 from cluster.lab.processes import ANY_PORT, NodeStart, _start_failure_message
 from cluster.values.members import NodeId
 from tests.runtime.wording import assert_wording, error_text
@@ -30,7 +30,7 @@ async def rejection(action: Awaitable[object]) -> str:
 async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
     other = founding_architecture("masterless", (N1, N2))
-    lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFacts(lambda _fact: None))
+    lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFactEmitter(lambda _fact: None))
     lab.nodes.new().starting = True
     lab.nodes.new()
     start = NodeStart(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
@@ -38,8 +38,8 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         error_text(LabError, architecture_of_directory, tmp_path, other),
         _start_failure_message(start, "REASON"),
         _start_failure_message(start, ""),
-        str(Audit(3, (), ())),
-        str(Audit(3, ("a",), ("b",))),
+        str(LostWriteReport(3, (), ())),
+        str(LostWriteReport(3, ("a",), ("b",))),
         await rejection(lab.undo()),
         await rejection(lab.kill(N2)),
         await rejection(lab.kill(NodeId("n9"))),
@@ -49,11 +49,11 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         await lab.links.lose(20),
         await rejection(lab.links.heal()),
         await lab.links.partition((N1,)),
-        lab.can_undo(),
+        lab.next_undo_label(),
     ]
     monkeypatch.setattr(lab, "_kill", AsyncMock())
     await lab.kill(N2)
-    messages.append(lab.can_undo())
+    messages.append(lab.next_undo_label())
     messages.append(await lab.wipe(N2))
     await lab.stop()
     messages.append(await rejection(lab.start()))

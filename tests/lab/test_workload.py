@@ -9,7 +9,7 @@ from random import Random
 
 from cluster.facts import Fact, WorkloadCounted
 from cluster.lab.connections import PutResult, Reading
-from cluster.lab.lab_facts import LabFacts
+from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.processes import NodeAddresses
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.values.members import Address, NodeId
@@ -53,7 +53,7 @@ class Board:
 def new_workload(board: Board, facts: list[Fact], **options: float) -> Workload:
     return Workload(
         WorkloadOptions(answers_per_s=2_000, period_us=10_000, **options),
-        LabFacts(facts.append),
+        LabFactEmitter(facts.append),
         Random(3),
         lambda: [address("n1"), address("n2"), address("n3")],
         board,
@@ -72,7 +72,7 @@ async def test_every_acknowledged_answer_is_readable_when_nothing_was_lost() -> 
     workload.start()
     await until(lambda: workload.acknowledged >= 50)
     await workload.pause()
-    audit = await workload.audit()
+    audit = await workload.check_lost_writes()
     await workload.stop()
     assert audit.checked == workload.acknowledged
     assert audit.unreadable == ()
@@ -87,7 +87,7 @@ async def test_audit_lists_exactly_the_lost_and_changed_answers() -> None:
     lost, changed = sorted(board.values)[3], sorted(board.values)[7]
     del board.values[lost]
     board.values[changed] = b"not what was acknowledged"
-    audit = await workload.audit()
+    audit = await workload.check_lost_writes()
     await workload.stop()
     assert audit.missing == tuple(sorted((lost, changed)))
     assert audit.unanswered == ()
@@ -137,7 +137,7 @@ async def test_repeated_key_is_written_with_the_context_of_a_read() -> None:
     workload.start()
     await until(lambda: workload.acknowledged >= 100)
     await workload.pause()
-    audit = await workload.audit()
+    audit = await workload.check_lost_writes()
     await workload.stop()
     assert audit.checked == 40
     assert audit.unreadable == ()
@@ -160,5 +160,5 @@ async def test_reported_counts_are_consistent() -> None:
     assert [fact.seq for fact in facts] == list(range(1, len(facts) + 1))
     assert totals[-1].unreadable == -1
     total = workload.history.running.total
-    assert totals[-1].answered == total.ok / total.tried == 1.0
+    assert totals[-1].answered == total.ok / total.attempted_count == 1.0
     assert totals[-1].outage_us >= workload.history.running.longest.us

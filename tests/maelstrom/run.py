@@ -17,7 +17,7 @@ from typing import cast, get_args
 
 from msgspec.structs import replace
 
-from cluster.analysis.exports import JepsenOp, elle_files, shiviz_log
+from cluster.analysis.exports import JepsenOp, export_elle_files, format_shiviz_log
 from cluster.facts import Fact
 from cluster.runtime.maelstrom.adapter import Workload
 from tests.maelstrom.processes import run_real
@@ -25,7 +25,7 @@ from tests.maelstrom.report import judge, lines
 from tests.maelstrom.runner import Options
 from tests.maelstrom.topologies import KINDS
 from tests.maelstrom.virtual import run
-from tui.cli.argument_types import milliseconds, writable_directory, writable_file
+from tui.cli.argument_types import parse_milliseconds, parse_output_directory, writable_file
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -52,12 +52,12 @@ def main(argv: list[str] | None = None) -> int:
         runner = run(options, workload, flush_ms=args.flush, given=given, facts=facts)
     if args.elle:
         Path(args.elle).mkdir(parents=True, exist_ok=True)
-        for export in elle_files([elle_words(op, args.workload) for op in runner.history]):
+        for export in export_elle_files([elle_words(op, args.workload) for op in runner.history]):
             path = Path(args.elle) / export.name
             path.write_text(export.text)
             print(f"{path}: {export.operations} operations, for elle-cli --model {export.model}")
     if args.shiviz:
-        Path(args.shiviz).write_text(shiviz_log(facts))
+        Path(args.shiviz).write_text(format_shiviz_log(facts))
     result = judge(runner, args.workload)
     print("\n".join(lines(runner, result, options, given)))
     print(f"({'real' if args.real else 'virtual'} time, {time.monotonic() - began:.1f} s)")
@@ -78,7 +78,7 @@ def arguments() -> argparse.ArgumentParser:
     add("--topology", choices=("own", *KINDS), default="own", help="along which broadcasts go")
     add(
         "--flush",
-        type=milliseconds,
+        type=parse_milliseconds,
         default=20,
         metavar="MS",
         help="a link carries a batch this often",
@@ -87,7 +87,7 @@ def arguments() -> argparse.ArgumentParser:
     add("--real", action="store_true", help="real processes instead of virtual time")
     add(
         "--elle",
-        type=writable_directory,
+        type=parse_output_directory,
         metavar="DIR",
         help="write the history there, as elle-cli reads it",
     )

@@ -172,5 +172,5 @@ def test_late_reply_is_not_handled_as_a_request() -> None:
 
 
 def test_only_timeout_and_crash_errors_are_indefinite() -> None:
-    assert [code for code in Code if not code.definite] == [Code.TIMEOUT, Code.CRASH]
+    assert [code for code in Code if not code.is_definite_failure] == [Code.TIMEOUT, Code.CRASH]
     assert {int(code) for code in Code} == {0, 1, 10, 11, 12, 13, 14, 20, 21, 22, 30}

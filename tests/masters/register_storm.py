@@ -23,9 +23,9 @@ from cluster.messages import (
     Refusal,
     WriteResponse,
 )
-from cluster.sim.faults import Episode, EpisodeInjector
+from cluster.sim.faults import Episode, FaultEpisodeInjector
 from cluster.sim.options import FaultsName, WorldOptions, draw_options
-from cluster.sim.schedules import draw_episodes
+from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
@@ -62,7 +62,7 @@ class Storm:
         )
         self.world = World(self.seed, config, options.conditions)
         self.world.watchers.append(self._witness)
-        self.faults = EpisodeInjector(self.world, self._episodes(options))
+        self.faults = FaultEpisodeInjector(self.world, self._episodes(options))
         self._open = 0
         self._stopped = False
 
@@ -70,7 +70,7 @@ class Storm:
         found = [
             episode
             for name in STORM
-            for episode in draw_episodes(replace(options, faults=name))
+            for episode in generate_faults(replace(options, faults=name))
             if episode.kind not in SPARED
         ]
         found.sort(key=lambda e: (e.at, e.kind, e.subject))

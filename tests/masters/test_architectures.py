@@ -401,7 +401,7 @@ def test_wiped_voter_has_no_vote_until_it_has_caught_up() -> None:
     them.wait(3)
     assert them.masters() == []
     for name in ("n3", "n4"):
-        them.world.wipe(name)
+        them.world.wipe_disk(name)
         them.start(name)
     them.wait(6)
     # With n5 down, n1, n2 and two wiped nodes don't form a majority of intact disks.
@@ -423,7 +423,7 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
         assert them.put("n2", f"k{number}", "v") == "ok"
     disk = them.world.host(name).disk
     for partition, key in disk.record_keys():
-        disk.rot(partition, key)
+        disk.corrupt_record(partition, key)
     answers = [them.get("n4", f"k{number}") for number in range(6)]
     assert set(answers) <= {"v", "!no master", "!not the master", "!no answer"}
     assert them.until(lambda: [them.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.config import ArchitectureName
-from cluster.membership.founders import Founders
+from cluster.membership.founders import FoundingVoters
 from tests.masters.three_voters import FIVE, THREE, ThreeVoters
 
 OTHER_OPTIONS = [(FIVE, "majority"), (("n3",), "majority"), ((), "masterless")]
@@ -70,7 +70,7 @@ def test_member_that_joined_unchecked_neither_follows_nor_votes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A node of an earlier release admits members without comparing founders."""
-    monkeypatch.setattr(Founders, "differ", lambda *_: False)
+    monkeypatch.setattr(FoundingVoters, "differ", lambda *_: False)
     cluster = ThreeVoters("n1", "n2")
     cluster.configure("n3", FIVE)
     cluster.start("n3")

@@ -99,7 +99,7 @@ class Junk:
 
 def give(world: World, name: str, packet: Packet) -> None:
     host = world.host(name)
-    world._feed(host, Received(packet, host.address, 100))
+    world._deliver_input(host, Received(packet, host.address, 100))
 
 
 @pytest.mark.parametrize("seed", [1, 2])

@@ -18,7 +18,7 @@ def test_wiped_master_recovers_from_a_majority_of_other_nodes(
     assert them.put(old, "k", "acknowledged") == "ok"
 
     them.world.kill(old)
-    them.world.wipe(old)
+    them.world.wipe_disk(old)
     them.heal()
     them.start(old)
     candidate = getattr(them.node(old).policy, "_election")  # noqa: B009
@@ -46,7 +46,7 @@ def test_late_vote_of_a_wiped_node_does_not_count_towards_recovery(
 
     them.world.kill(old)
     them.world.kill(wiped)
-    them.world.wipe(wiped)
+    them.world.wipe_disk(wiped)
     them.heal()
     them.start(wiped)
     stands = getattr(them.node(candidate).policy, "_election")  # noqa: B009

@@ -146,7 +146,7 @@ def test_live_or_unknown_member_cannot_be_forgotten() -> None:
         assert isinstance(response, Refusal)
         assert (response.status, response.error) == (409, "not forgotten")
         assert name in response.detail
-        assert world.node("n1").members.find_forget_obstacle(NodeId(name)) == obstacle
+        assert world.node("n1").members.reason_cannot_forget(NodeId(name)) == obstacle
     lose(world, "n3")
     assert isinstance(forget(world, "n1", "n3", "n2"), Refusal)
     assert world.node("n1").members.state(NodeId("n3")) is MemberState.DEAD
@@ -226,4 +226,4 @@ def test_cluster_with_a_master_rejects_forget() -> None:
     response = forget(world, "n1", "n3")
     assert isinstance(response, Refusal)
     assert (response.status, response.error) == (409, "not forgotten")
-    assert world.node("n1").members.find_forget_obstacle(NodeId("n3")) is None
+    assert world.node("n1").members.reason_cannot_forget(NodeId("n3")) is None

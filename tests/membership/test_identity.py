@@ -175,7 +175,7 @@ def test_wiped_founder_rejoins_without_seeds() -> None:
     found(world, A)
     before = identities(world, A)
     world.kill("a1")
-    world.wipe("a1")
+    world.wipe_disk("a1")
     world.run(world.now + SECOND)
     world.start("a1")
     assert world.until(lambda: whole(world, A), 20 * SECOND)

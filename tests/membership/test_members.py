@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from cluster.config import PACKET_BYTES_MAX
-from cluster.membership.gossip_queue import Rumours, claim_size
+from cluster.membership.gossip_queue import GossipQueue, max_claim_bytes
 from cluster.membership.member_table import MemberTable
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from tests.membership.lone_node import claim
@@ -73,7 +73,7 @@ def test_reused_address_stays_with_its_new_owner() -> None:
 
 @given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))
 def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], room: int) -> None:
-    rumours = Rumours(2)
+    rumours = GossipQueue(2)
     for each in news:
         rumours.add(each)
     waiting = {c.name: 0 for c in news}
@@ -81,7 +81,7 @@ def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], r
     for _ in range(200):
         least = min(waiting.values(), default=0)
         taken = rumours.take(room, 9)
-        assert sum(claim_size(c) for c in taken) <= room
+        assert sum(max_claim_bytes(c) for c in taken) <= room
         assert all(c == newest[c.name] for c in taken)
         if taken:
             assert waiting[taken[0].name] == least
@@ -90,4 +90,4 @@ def test_rumours_fit_the_packet_and_the_least_sent_go_first(news: list[Claim], r
             if waiting[c.name] == 2:
                 del waiting[c.name]
         assert len(rumours) == len(waiting)
-    assert (not waiting) is (room >= max(claim_size(c) for c in newest.values()))
+    assert (not waiting) is (room >= max(max_claim_bytes(c) for c in newest.values()))

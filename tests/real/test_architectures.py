@@ -22,7 +22,7 @@ async def test_late_joiner_uses_the_same_master(kind: ArchitectureName) -> None:
         assert masters(show) == dict.fromkeys(show.lab.nodes.names(), "n1")
         assert await show.lab.wait_until_serving()
         await show.answers(40)
-        assert not (await show.quiz.audit(50)).unreadable
+        assert not (await show.quiz.check_lost_writes(50)).unreadable
 
 
 @pytest.mark.parametrize("kind", FIXED)
@@ -38,7 +38,7 @@ async def test_no_write_is_acknowledged_while_the_fixed_master_is_down(
         await show.lab.undo()
         await show.answers(20)
         await show.lab.wait_until_serving()
-        assert not (await show.quiz.audit(50)).unreadable
+        assert not (await show.quiz.check_lost_writes(50)).unreadable
 
 
 async def test_failover_and_majority_replace_a_dead_master() -> None:
@@ -56,7 +56,7 @@ async def test_failover_and_majority_replace_a_dead_master() -> None:
             await show.lab.undo()
             assert await show.lab.wait_until_serving()
             if kind == "majority":
-                assert not (await show.quiz.audit(50)).unreadable
+                assert not (await show.quiz.check_lost_writes(50)).unreadable
 
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:

@@ -128,7 +128,7 @@ async def _judge(on: Stage, counting: Counting) -> None:
     await counting.settle()
     await _whole(on, "the end", now())
     assert await _hints(on) == 0
-    audit = await on.quiz.audit()
+    audit = await on.quiz.check_lost_writes()
     print(
         f"  {on.quiz.acknowledged} answers acknowledged, {on.quiz.maybe} unknown, "
         f"{on.quiz.failed} given up, {audit}; "

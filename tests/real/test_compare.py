@@ -13,7 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import SECOND, ArchitectureName
-from cluster.experiments.compare.real import RealComparison
+from cluster.experiments.compare.real import RealProcessComparison
 from cluster.experiments.compare.results import ArchitectureResult, result_violations
 from cluster.experiments.compare.schedules import plan
 from cluster.experiments.compare.simulated import ComparisonJob
@@ -29,7 +29,7 @@ SHORT_US = 14 * SECOND
 
 async def row(order: ComparisonJob) -> ArchitectureResult:
     heard: list[int] = []
-    found = await RealComparison(order).play(heard.append)
+    found = await RealProcessComparison(order).play(heard.append)
     print(f"seed {order.seed}: {found.verdict}")
     assert heard == sorted(heard)
     return found
@@ -38,7 +38,7 @@ async def row(order: ComparisonJob) -> ArchitectureResult:
 async def test_killing_the_single_master_causes_a_total_outage() -> None:
     found = await row(ComparisonJob("kill-master", 1, "single", SHORT_US))
     assert found.during.ok == 0
-    assert found.during.tried > 40
+    assert found.during.attempted_count > 40
     assert {each.node for each in found.asked if each.tried} == {"n2", "n3", "n4", "n5"}
     assert found.strip[4].share == found.strip[-1].share == 1.0
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
@@ -67,7 +67,7 @@ async def test_plan_with_an_unknown_node_is_rejected() -> None:
     planned = plan("kill-one", 1, SHORT_US)
     bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
     with raises_kind(LabError, "unknown-node", "n9"):
-        await RealComparison(ComparisonJob("kill-one", 1, "single", SHORT_US), bad).play(
+        await RealProcessComparison(ComparisonJob("kill-one", 1, "single", SHORT_US), bad).play(
             lambda _seconds: None
         )
 

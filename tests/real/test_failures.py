@@ -27,7 +27,7 @@ async def nothing_lost(on: Stage) -> None:
     """
     await on.quiz.pause()
     assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"
-    audit = await on.quiz.audit()
+    audit = await on.quiz.check_lost_writes()
     assert audit.unreadable == ()
     assert audit.checked == on.quiz.acknowledged >= 40
 

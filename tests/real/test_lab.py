@@ -13,7 +13,7 @@ import pytest
 from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved, WorkloadCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.demo import Demo, DemoOptions
-from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.values.members import MemberState, NodeId
 from tests.real.stage import stage
 from tests.real.test_parent_exit import is_gone
@@ -29,7 +29,7 @@ class Rig:
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
-        self.lab = Lab(LabOptions(nodes=2), LabFacts(self.facts.append))
+        self.lab = Lab(LabOptions(nodes=2), LabFactEmitter(self.facts.append))
 
     def seen(self, name: NodeId) -> list[str]:
         """Return a node's process states and faults, in order."""
@@ -59,7 +59,7 @@ async def test_undo_restarts_a_killed_node_with_the_same_identity(rig: Rig) -> N
     before = rig.lab.nodes.process(N2).ready
     assert str(before.pid) in await rig.lab.kill(N2)
     assert rig.lab.http_addresses_by_node().keys() == {N1}
-    assert N2 in rig.lab.can_undo()
+    assert N2 in rig.lab.next_undo_label()
     await rig.lab.undo()
     after = rig.lab.nodes.process(N2).ready
     assert (after.name, after.gossip, after.window, after.data) == (
@@ -132,7 +132,7 @@ async def test_isolated_node_is_declared_dead_and_undo_reconnects_it() -> None:
             ),
             "n1 and n2 hold n3 dead",
         )
-        assert on.lab.can_undo()
+        assert on.lab.next_undo_label()
         await on.lab.undo()
         await on.until(on.all_alive, "everyone agrees again", 60)
 
@@ -197,7 +197,7 @@ async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Ri
     said = await rig.lab.wipe(N2)
     assert N2 in said
     assert not slot.data.exists()
-    assert N2 in rig.lab.can_undo()
+    assert N2 in rig.lab.next_undo_label()
     await rig.lab.undo()
     assert rig.lab.is_running(N2)
     assert rig.seen(N2)[-7:] == [

@@ -204,7 +204,7 @@ def test_a_quarantine_outlives_its_node_and_ends_when_the_room_is_opened(
     at = show.world.live()[0].name
     refusal = show.refused(at, "r", {})
     assert (refusal.status, refusal.error, quarantined(show)) == (409, "given up", ["r"])
-    [row] = [row for node in show.world.live() for row in node.rooms.rows()]
+    [row] = [row for node in show.world.live() for row in node.rooms.status_rows()]
     assert (row.state, row.error) == ("failed", "given up")
     assert row.detail
     assert row.detail in refusal.detail
@@ -324,7 +324,7 @@ def test_a_node_reports_the_rooms_whose_kind_it_lacks() -> None:
     expected = RoomCode("", ("quiz",), ("scripted",), ("r",), 1)
     assert room_code(show, home) == expected
     assert show.world.told(PulseReported, home)[-1].room_code == expected
-    assert [row.error for row in show.world.node(home).rooms.rows()] == ["unknown behaviour"]
+    assert [row.error for row in show.world.node(home).rooms.status_rows()] == ["unknown behaviour"]
 
 
 class SimulatedWorker:
@@ -445,6 +445,6 @@ def test_a_node_without_a_worker_rejects_calls_and_reports_why() -> None:
         "d1",
         "import failed",
     )
-    assert [row.error for row in world.node(home).rooms.rows()] == ["no worker"]
+    assert [row.error for row in world.node(home).rooms.status_rows()] == ["no worker"]
     world.call(home, WorkerReport(ready=False))
     assert show.say("n1", "r", {}) == 1

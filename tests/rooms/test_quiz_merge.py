@@ -117,7 +117,7 @@ def test_merged_quiz_counts_every_answer_point_and_cheer_once(
     assert whole.scores() == played.points
     assert whole.answers() == played.answers
     assert whole.cheers() == played.cheers
-    assert sum(played.points.values()) == 10 * whole.right()
+    assert sum(played.points.values()) == 10 * whole.correct_answer_count()
 
 
 @given(histories)

@@ -8,11 +8,11 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, RoomsConfig
 from cluster.rooms.supervisor import (
+    CrashedRoomStates,
     Escalate,
     GiveUp,
     InheritedState,
     Restart,
-    StateHeirs,
     Supervisor,
     SupervisorDecision,
 )
@@ -157,7 +157,7 @@ def test_supervisor_gives_up_only_on_the_room_with_the_most_crashes(
 
 
 def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
-    heirs = StateHeirs[str](CONFIG)
+    heirs = CrashedRoomStates[str](CONFIG)
     assert heirs.take_state("room-7") is None
     assert heirs.store_state("room-7", FIRST, "state")
     assert heirs.take_state("room-7") == InheritedState(FIRST, "state")
@@ -165,7 +165,7 @@ def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
 
 
 def test_heir_rejects_state_from_an_earlier_process() -> None:
-    heirs = StateHeirs[str](CONFIG)
+    heirs = CrashedRoomStates[str](CONFIG)
     assert heirs.store_state("room-7", SECOND_LIFE, "later")
     assert not heirs.store_state("room-7", FIRST, "earlier")
     assert heirs.store_state("room-7", SECOND_LIFE, "same process, crashed again")
@@ -173,7 +173,7 @@ def test_heir_rejects_state_from_an_earlier_process() -> None:
 
 
 def test_heir_forgets_a_room_that_has_moved() -> None:
-    heirs = StateHeirs[str](CONFIG)
+    heirs = CrashedRoomStates[str](CONFIG)
     heirs.store_state("room-7", FIRST, "state")
     heirs.forget("room-7")
     heirs.forget("room-8")
@@ -182,7 +182,7 @@ def test_heir_forgets_a_room_that_has_moved() -> None:
 
 
 def test_heir_capacity_equals_the_room_limit() -> None:
-    heirs = StateHeirs[str](replace(CONFIG, rooms_max=2))
+    heirs = CrashedRoomStates[str](replace(CONFIG, rooms_max=2))
     assert heirs.store_state("a", FIRST, "a")
     assert heirs.store_state("b", FIRST, "b")
     assert not heirs.store_state("c", FIRST, "c")

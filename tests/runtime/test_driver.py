@@ -86,7 +86,7 @@ async def running_driver(path: Path, script: Script) -> AsyncGenerator[RunningDr
     store = Store(path, "n1", "test", 64)
     driver = RunningDriver(N1, DEMO, store, Random(0))
     driver.machine = ScriptedMachine(script)
-    udp, tcp = addresses.bind_pair("127.0.0.1:0")
+    udp, tcp = addresses.bind_udp_and_tcp("127.0.0.1:0")
     driver.gossip = addresses.bound_address(tcp)
     await driver.start(driver.machine, udp, tcp, driver.gossip)
     try:
@@ -175,7 +175,7 @@ async def test_completed_persist_is_reported(tmp_path: Path) -> None:
     async with running_driver(tmp_path, script) as driver:
         driver.feed(ProcessMeasured(0, 0))
         await soon(
-            lambda: driver.machine.of(Persisted) == [Persisted(7, "", driver._store.commits)]
+            lambda: driver.machine.of(Persisted) == [Persisted(7, "", driver._store.commit_count)]
         )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from cluster.facts import Fact, FactsLost, NodeStopped
-from cluster.runtime.feeds import FactLog, Observer, StoppedError
+from cluster.runtime.feeds import FactLog, FactLogReader, StoppedError
 from cluster.values.members import NodeId
 
 N1 = NodeId("n1")
@@ -41,7 +41,7 @@ class FakeNode:
 async def test_a_new_observer_gets_a_snapshot_and_then_every_fact() -> None:
     node = FakeNode(100)
     node.emit(10)
-    observer = Observer(node, None)
+    observer = FactLogReader(node, None)
     assert [f.seq for f in await observer.read(100)] == [10]
     node.emit(3)
     assert [f.seq for f in await observer.read(2)] == [11, 12]
@@ -51,14 +51,14 @@ async def test_a_new_observer_gets_a_snapshot_and_then_every_fact() -> None:
 async def test_resumed_observer_gets_only_the_missed_facts() -> None:
     node = FakeNode(100)
     node.emit(10)
-    observer = Observer(node, (EPOCH, 7))
+    observer = FactLogReader(node, (EPOCH, 7))
     assert [f.seq for f in await observer.read(100)] == [8, 9, 10]
 
 
 async def test_resuming_after_the_latest_fact_waits_for_the_next() -> None:
     node = FakeNode(100)
     node.emit(10)
-    reading = asyncio.ensure_future(Observer(node, (EPOCH, 10)).read(100))
+    reading = asyncio.ensure_future(FactLogReader(node, (EPOCH, 10)).read(100))
     await asyncio.sleep(0)
     assert not reading.done()
     node.emit(1)
@@ -68,7 +68,7 @@ async def test_resuming_after_the_latest_fact_waits_for_the_next() -> None:
 async def test_slow_observer_gets_the_number_of_lost_facts() -> None:
     node = FakeNode(8)
     node.emit(5)
-    observer = Observer(node, (EPOCH, 3))
+    observer = FactLogReader(node, (EPOCH, 3))
     assert [f.seq for f in await observer.read(1)] == [4]
     node.emit(20)  # Emits facts 6 to 25, of which the log retains 18 to 25.
     lost, snapshot = await observer.read(100)
@@ -82,21 +82,21 @@ async def test_slow_observer_gets_the_number_of_lost_facts() -> None:
 async def test_resuming_after_facts_no_longer_kept_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
     node.emit(30)
-    lost, snapshot = await Observer(node, (EPOCH, 2)).read(100)
+    lost, snapshot = await FactLogReader(node, (EPOCH, 2)).read(100)
     assert (lost.payload, snapshot.seq) == (FactsLost(28), 30)
 
 
 async def test_resuming_from_another_epoch_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
     node.emit(3)
-    lost, snapshot = await Observer(node, (EPOCH - 1, 2)).read(100)
+    lost, snapshot = await FactLogReader(node, (EPOCH - 1, 2)).read(100)
     assert (lost.payload, snapshot.seq) == (FactsLost(0), 3)
 
 
 async def test_resuming_from_an_unknown_position_starts_with_a_snapshot() -> None:
     node = FakeNode(8)
     node.emit(3)
-    facts = await Observer(node, (EPOCH, 99)).read(100)
+    facts = await FactLogReader(node, (EPOCH, 99)).read(100)
     assert [f.seq for f in facts] == [3, 3]
 
 
@@ -105,7 +105,7 @@ async def test_the_log_is_exact_at_every_size() -> None:
         node = FakeNode(7)
         node.emit(said)
         for since in range(said + 1):
-            observer = Observer(node, (EPOCH, since))
+            observer = FactLogReader(node, (EPOCH, since))
             if since == said:
                 continue
             seqs = [f.seq for f in await observer.read(100)]
@@ -119,12 +119,12 @@ async def test_the_log_is_exact_at_every_size() -> None:
 async def test_closed_log_returns_its_remaining_facts_and_then_nothing() -> None:
     node = FakeNode(8)
     node.emit(1)
-    observer = Observer(node, (EPOCH, 0))
-    reading = asyncio.ensure_future(Observer(node, (EPOCH, 1)).read(100))
+    observer = FactLogReader(node, (EPOCH, 0))
+    reading = asyncio.ensure_future(FactLogReader(node, (EPOCH, 1)).read(100))
     await asyncio.sleep(0)
     node.log.close()
     node.stopped = True
     assert await reading == []
     assert [f.seq for f in await observer.read(100)] == [1]
     assert await observer.read(100) == []
-    assert await Observer(node, None).read(100) == []
+    assert await FactLogReader(node, None).read(100) == []

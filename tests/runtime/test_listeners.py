@@ -67,8 +67,8 @@ async def test_slow_subscriber_loses_the_oldest_messages_and_gets_their_count() 
         assert await quick.read() == (0, [item(number)])
     dropped, items = await slow.read()
     assert (dropped, [each.number for each in items]) == (25, list(range(26, 36)))
-    assert subscribers.listeners.take_missed() == 25
-    assert subscribers.listeners.take_missed() == 0
+    assert subscribers.listeners.take_missed_count() == 25
+    assert subscribers.listeners.take_missed_count() == 0
     subscribers.publish(36)
     assert await slow.read() == (0, [item(36)])
 

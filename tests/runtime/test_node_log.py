@@ -11,7 +11,7 @@ from typing import Never
 import pytest
 
 from cluster.runtime import node_log
-from cluster.runtime.node_log import LOG, LineFile
+from cluster.runtime.node_log import LOG, BoundedLogFile
 from tests.runtime.soon import soon
 
 
@@ -20,7 +20,7 @@ def test_full_log_file_is_rotated_with_one_backup(
 ) -> None:
     monkeypatch.setattr(node_log, "FILE_BYTES_MAX", 20)
     path = tmp_path / "n1.log"
-    ours, theirs = LineFile(str(path)), LineFile(str(path))
+    ours, theirs = BoundedLogFile(str(path)), BoundedLogFile(str(path))
     for number in range(4):
         ours.write(f"ours {number}")
         theirs.write(f"theirs {number}")
@@ -34,19 +34,19 @@ def test_full_log_file_is_rotated_with_one_backup(
 def test_missing_log_directory_only_loses_lines(tmp_path: Path) -> None:
     folder = tmp_path / "logs"
     folder.mkdir()
-    file = LineFile(str(folder / "n1.log"))
+    file = BoundedLogFile(str(folder / "n1.log"))
     (folder / "n1.log").unlink()
     folder.rmdir()
     file.write("lost")
     with pytest.raises(FileNotFoundError):
-        LineFile(str(folder / "n1.log"))
+        BoundedLogFile(str(folder / "n1.log"))
 
 
 def test_warnings_go_to_stderr_and_all_lines_go_to_the_file(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "n1.log"
-    with node_log.node_log("n1", LineFile(str(path))):
+    with node_log.node_log("n1", BoundedLogFile(str(path))):
         LOG.info("n2 is alive")
         LOG.warning("the secret is wrong")
     assert capsys.readouterr().err == "masterless: n1: the secret is wrong\n"
@@ -66,9 +66,9 @@ async def test_file_descriptor_warning_is_rate_limited(
         raise OSError(errno.EMFILE, "Too many open files")
 
     path = tmp_path / "n1.log"
-    with node_log.node_log("n1", LineFile(str(path))):
+    with node_log.node_log("n1", BoundedLogFile(str(path))):
         LOG.info("n2 is alive")
-        looking = asyncio.create_task(node_log.log_open_files())
+        looking = asyncio.create_task(node_log.warn_on_fd_exhaustion())
         await soon(lambda: "alive" in path.read_text())
         with monkeypatch.context() as patch:
             patch.setattr(node_log.os, "open", nothing_left)
@@ -83,7 +83,7 @@ async def test_file_descriptor_warning_is_rate_limited(
 def test_control_characters_reach_neither_the_file_nor_standard_error(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with node_log.node_log("n1", LineFile(str(tmp_path / "log"))):
+    with node_log.node_log("n1", BoundedLogFile(str(tmp_path / "log"))):
         LOG.warning("%s", "a\x1b[2J\x9b\r\nb")
     for text in ((tmp_path / "log").read_text(), capsys.readouterr().err):
         assert text.endswith("a\\x1b[2J\\x9b\\x0d\n    b\n")

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.runtime.storage.datadir import Identity, claim_directory
-from cluster.runtime.system import limit_resource, raise_open_file_limit, sync_to_disk
+from cluster.runtime.storage.datadir import NodeIdentity, claim_directory
+from cluster.runtime.system import lower_soft_limit, raise_open_file_limit, sync_to_disk
 
 F_FULLFSYNC = 51
 
@@ -38,7 +38,7 @@ def test_identity_and_its_directory_are_fully_synced(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     calls = imitate_full_sync(monkeypatch)
-    claim_directory(tmp_path, Identity("n1", "test", 64), 1)
+    claim_directory(tmp_path, NodeIdentity("n1", "test", 64), 1)
     assert calls == ["full", "full"]
 
 
@@ -62,7 +62,7 @@ def test_rejected_memory_limit_is_ignored(monkeypatch: pytest.MonkeyPatch) -> No
         raise ValueError("current limit exceeds maximum limit")
 
     monkeypatch.setattr(resource, "setrlimit", reject)
-    limit_resource(resource.RLIMIT_AS, 1)
+    lower_soft_limit(resource.RLIMIT_AS, 1)
     assert attempts == [resource.RLIMIT_AS]
 
 

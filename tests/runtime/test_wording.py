@@ -83,7 +83,7 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: False)
     yield store._health.describe(OSError())
     moved = path.rename(path.with_name("moved"))
-    yield store._health.check_data_file()
+    yield store._health.missing_file_error()
     moved.rename(path)
     store.mark_stale()
     store.close()
@@ -111,7 +111,7 @@ def secret_messages(path: Path) -> Iterator[str]:
         seals.append(Keyring(path).datagrams(lambda _data, _place: None))
     sender, receiver = seals
     place = ("", 0)
-    sealed = sender.seal(b"packet", place)
+    sealed = sender.encrypt(b"packet", place)
     yield error_text(SealError, receiver.open, b"unencrypted", place)
     yield error_text(SealError, receiver.open, sealed, place)
     yield error_text(SealError, sender.open, sealed + b"!", place)
@@ -141,7 +141,7 @@ async def test_open_file_limit_message(
     with monkeypatch.context() as patch:
         patch.setattr(node_log, "FILES_EVERY_S", 0.001)
         patch.setattr(node_log.os, "open", fail_to_open)
-        checking = asyncio.create_task(node_log.log_open_files())
+        checking = asyncio.create_task(node_log.warn_on_fd_exhaustion())
         await soon(lambda: caplog.messages)
         checking.cancel()
     messages = [re.sub(r"-?\d+", "N", message) for message in caplog.messages]

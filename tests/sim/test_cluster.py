@@ -20,10 +20,12 @@ def _cluster(world: World, size: int = 3) -> SimulatedCluster:
 def test_written_values_are_readable_and_equal_on_all_owners() -> None:
     cluster = _cluster(World(1, DEMO))
     keys = [b"k%d" % number for number in range(100)]
-    assert all(answer.written for answer in cluster.ask_all(("n1", PutRequest(k, k)) for k in keys))
+    assert all(
+        answer.written for answer in cluster.send_requests(("n1", PutRequest(k, k)) for k in keys)
+    )
     cluster.run(SECOND)
     assert cluster.divergent_keys(keys) == []
-    answers = cluster.ask_all(("n2", GetRequest(key)) for key in keys)
+    answers = cluster.send_requests(("n2", GetRequest(key)) for key in keys)
     assert [answer.values for answer in answers] == [(key.decode(),) for key in keys]
 
 

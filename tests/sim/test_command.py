@@ -29,7 +29,7 @@ from cluster.sim.trial import (
 )
 from tests.message_data import extract_data
 from tui.cli.commands.sim import SCHEDULES
-from tui.cli.commands.sim_check import write_histories
+from tui.cli.commands.sim_check import write_elle_histories
 from tui.cli.errors import CommandError
 
 ROOT = Path(__file__).parents[2]
@@ -50,7 +50,7 @@ def test_full_disk_leaves_existing_history_files_intact(
 ) -> None:
     played = Trial(options_of(TrialOrder(1, "calm", 2 * SECOND, nodes=3)))
     played.run()
-    write_histories(str(tmp_path), played)
+    write_elle_histories(str(tmp_path), played)
     files = {path: path.write_text("an older history") for path in tmp_path.iterdir()}
     assert files
 
@@ -61,7 +61,7 @@ def test_full_disk_leaves_existing_history_files_intact(
     with monkeypatch.context() as patched:
         patched.setattr(Path, "write_text", full)
         with pytest.raises(CommandError, match=rf"{tmp_path}/.*: No space left"):
-            write_histories(str(tmp_path), played)
+            write_elle_histories(str(tmp_path), played)
     assert {path.read_text() for path in tmp_path.iterdir()} == {"an older history"}
 
 

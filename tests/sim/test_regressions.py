@@ -13,7 +13,7 @@ from cluster.outbox import Outbox
 from cluster.sim.options import draw_options
 from cluster.sim.simulator import World
 from cluster.sim.trial import run_trial
-from cluster.store.progress import PartitionTransfer, SourceChoice
+from cluster.store.progress import PartitionTransfer, SourceSelector
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import EMPTY, Record, put
@@ -56,7 +56,7 @@ def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
     for number in range(200):
         key = b"k%d" % number
         partition = partition_of(key, config.ring.partitions)
-        ranked = ring.ranking(partition)
+        ranked = ring.preference_list(partition)
         if "n1" not in ranked[:3] or ranked[3] != "n5":
             continue  # only keys for which n5 is the first fallback of n1
         answer = asked(world, "n5", PutRequest(key, b"v", w=3))
@@ -129,7 +129,7 @@ def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
     node = world.hosts[N2].node
     assert node is not None
     out = Outbox(N2, node.epoch, DEMO)
-    choice = SourceChoice(out, DEMO.data, node.members, node.placement)
+    choice = SourceSelector(out, DEMO.data, node.members, node.placement)
     transfer = PartitionTransfer(0, drainers={NodeId("n4")}, only_drainers=True)
     assert choice.is_complete(transfer)
     assert choice.next_source(transfer) is None

@@ -11,7 +11,7 @@ from cluster.config import SECOND
 from cluster.facts import Fact, RoomStarted
 from cluster.sim.invariants.rooms import room_processes
 from cluster.sim.options import NAMES, REPORTED_FAILURE_NODES, FaultsName, draw_options
-from cluster.sim.schedules import REPORTED_FAILURES, draw_episodes
+from cluster.sim.schedules import REPORTED_FAILURES, generate_faults
 from cluster.sim.trial import Trial
 
 LASTING_US = 12 * SECOND
@@ -45,7 +45,9 @@ def test_rooms_are_drawn_independently_of_other_options() -> None:
 
 def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
     assert set(REPORTED_FAILURES) == set(REPORTED_FAILURE_NODES)
-    plans = {name: draw_episodes(draw_options(1, name, 40 * SECOND)) for name in REPORTED_FAILURES}
+    plans = {
+        name: generate_faults(draw_options(1, name, 40 * SECOND)) for name in REPORTED_FAILURES
+    }
     assert all(plans.values())
     assert len({str(found) for found in plans.values()}) == len(plans)
     for failure in REPORTED_FAILURES.values():

@@ -8,10 +8,10 @@ import pytest
 
 from cluster.config import SECOND
 from cluster.masters.election import Election, Quorum
-from cluster.membership.disks import DiskCommits
-from cluster.membership.founders import Founders
+from cluster.membership.disks import DiskCommitCounts
+from cluster.membership.founders import FoundingVoters
 from cluster.sim.options import draw_options
-from cluster.sim.schedules import draw_episodes
+from cluster.sim.schedules import generate_faults
 from cluster.sim.trial import Result, run_trial
 from cluster.sim.voter_schedule import SCENARIOS
 
@@ -35,7 +35,7 @@ def test_no_invariant_is_violated(seed: int) -> None:
 def test_schedule_has_every_voter_fault_and_destroys_only_one_disk() -> None:
     kinds: set[str] = set()
     for seed in range(20):
-        episodes = draw_episodes(draw_options(seed, "voters", 60 * SECOND))
+        episodes = generate_faults(draw_options(seed, "voters", 60 * SECOND))
         kinds |= {episode.kind for episode in episodes}
         assert len({e.subject for e in episodes if e.kind in ("wipe", "restore", "rollback")}) <= 1
     assert kinds >= {"late start", "restore", "rollback", "misconfigure"}
@@ -66,13 +66,13 @@ def read_only_a_majority(patch: pytest.MonkeyPatch) -> None:
 
 
 def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(DiskCommits, "record_commits", lambda *_: None)
+    patch.setattr(DiskCommitCounts, "record_commits", lambda *_: None)
 
 
 def ignore_founders(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(Founders, "verify_disk", lambda *_: True)
-    patch.setattr(Founders, "differ", lambda *_: False)
-    patch.setattr(Founders, "accept_checksum", lambda *_: True)
+    patch.setattr(FoundingVoters, "verify_disk", lambda *_: True)
+    patch.setattr(FoundingVoters, "differ", lambda *_: False)
+    patch.setattr(FoundingVoters, "accept_checksum", lambda *_: True)
 
 
 @pytest.mark.parametrize(

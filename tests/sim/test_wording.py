@@ -36,7 +36,7 @@ RESPONSES = [
 
 def test_wording_of_manual_faults() -> None:
     session = WatchSession(Setup(1, 3))
-    session.watched.world.run(START + SECOND)
+    session.simulation.world.run(START + SECOND)
     for command, text in RESPONSES:
         response = session.answer(command)
         assert (response.message or response.refused) == text

@@ -187,7 +187,7 @@ def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
     disk.begin()
     disk.end()
     disk.open()
-    assert disk.rot(0, b"a")
+    assert disk.corrupt_record(0, b"a")
     assert disk.load(0, b"a") is None
     assert disk.scan(0, b"", 1_000) == []
     disk.persist(Persist(2, (PutRecord(0, b"a", record(b"2")),)))
@@ -200,6 +200,6 @@ def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
 def test_busy_stream_makes_progress_under_packet_loss() -> None:
     network = Network(Random(4), LinkConditions(loss=0.3))
     sent = range(0, 60 * SECOND, 10_000)
-    late = [network.stream(N1, N2, at) - at for at in sent]
+    late = [network.tcp_arrival_time(N1, N2, at) - at for at in sent]
     assert median(late) < SECOND / 2
     assert max(late) < 13 * SECOND

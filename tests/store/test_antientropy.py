@@ -30,8 +30,8 @@ from cluster.values.versions import (
     Record,
     Versions,
     fingerprint,
-    leaf_of,
-    leaf_range,
+    merkle_leaf_index,
+    merkle_leaf_range,
     position,
     put,
 )
@@ -99,11 +99,14 @@ def test_fingerprint_covers_the_key_and_value_but_not_the_context_order() -> Non
 def test_every_leaf_is_one_range_of_positions(leaves: int) -> None:
     for i in range(500):
         place = position(b"%d" % i)
-        first, end = leaf_range(leaf_of(place, leaves), leaves)
+        first, end = merkle_leaf_range(merkle_leaf_index(place, leaves), leaves)
         assert first <= place < end
         edge = int.from_bytes(first, "big")
         if edge:
-            assert leaf_of((edge - 1).to_bytes(2, "big"), leaves) == leaf_of(place, leaves) - 1
+            assert (
+                merkle_leaf_index((edge - 1).to_bytes(2, "big"), leaves)
+                == merkle_leaf_index(place, leaves) - 1
+            )
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -135,10 +138,10 @@ def test_trees_are_built_in_bounded_pages_at_boot_before_any_comparison(world: W
     world.kill("n2")
     world.start("n2")
     node = world.node("n2")
-    held = [p for p in node.placement.owned() if world.hosts[NodeId("n2")].disk.keys(p)]
+    held = [p for p in node.placement.owned_partitions() if world.hosts[NodeId("n2")].disk.keys(p)]
     assert held
-    assert not any(node.trees.ready(p) for p in held)
-    world.until(lambda: all(node.trees.ready(p) for p in held), 2, "trees")
+    assert not any(node.trees.is_built(p) for p in held)
+    world.until(lambda: all(node.trees.is_built(p) for p in held), 2, "trees")
     pages = sum(world.hosts[NodeId("n2")].disk.keys(p) for p in range(64)) * 1_000 / 65_536
     assert pages > 1
 
@@ -265,7 +268,7 @@ def test_partition_in_transfer_does_not_count_as_equal(world: World) -> None:
     fill(world, 100)
     world.until(lambda: clean(world), 3 * PERIOD)
     node = world.node("n3")
-    partition = next(p for p in node.placement.owned())
+    partition = next(p for p in node.placement.owned_partitions())
     node.transfers.receiving.add(partition)
     world.run(2 * PERIOD)
     peers = [o for o in node.placement.ring.owners[partition] if o != "n3"]

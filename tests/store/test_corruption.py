@@ -44,7 +44,7 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
     disk = world.host("n2").disk
     spoiled = disk.record_keys()[:10]
     for place in spoiled:
-        assert disk.rot(*place)
+        assert disk.corrupt_record(*place)
     period = DEMO.repair.rebuild_period_us + 2 * DEMO.repair.exchange_period_us
     assert world.until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
     told = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
@@ -68,7 +68,7 @@ def test_read_of_a_corrupt_record_uses_other_replicas_and_triggers_repair() -> N
         if "n2" in node.placement.ring.owners[partition_of(key, 64)]
     )
     disk = world.host("n2").disk
-    assert disk.rot(partition_of(key, 64), key)
+    assert disk.corrupt_record(partition_of(key, 64), key)
     answers: list[Response | None] = []
     world.ask("n2", GetRequest(key), answers.append)
     assert world.until(lambda: bool(answers), 2 * SECOND)

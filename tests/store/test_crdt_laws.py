@@ -29,9 +29,9 @@ from cluster.values.crdt import (
     SetRemove,
     State,
     Update,
-    apply,
-    join,
-    join_seen,
+    apply_update,
+    merge_seen_dots,
+    merge_states,
     plain,
     seen_dots,
 )
@@ -82,10 +82,10 @@ def diverged(draw: st.DrawFn, kind: TypeName) -> list[State]:
         st.lists(st.tuples(replicas, replicas, st.none() | UPDATES[kind]), max_size=14)
     ):
         if update is None:
-            held[at] = join(held[at], held[other])
+            held[at] = merge_states(held[at], held[other])
         else:
             counts[at] += 1
-            held[at] = apply(held[at], update, (f"n{at}", counts[at]), counts[at])
+            held[at] = apply_update(held[at], update, (f"n{at}", counts[at]), counts[at])
     return held
 
 
@@ -93,13 +93,13 @@ def diverged(draw: st.DrawFn, kind: TypeName) -> list[State]:
 def test_joins_commute_associate_and_are_idempotent(kind: TypeName) -> None:
     @given(diverged(kind))
     def holds(held: list[State]) -> None:
-        whole = join(join(held[0], held[1]), held[2])
+        whole = merge_states(merge_states(held[0], held[1]), held[2])
         for a, b, c in permutations(held):
-            assert join(a, b) == join(b, a)
-            assert join(a, join(b, c)) == whole
+            assert merge_states(a, b) == merge_states(b, a)
+            assert merge_states(a, merge_states(b, c)) == whole
         for state in held:
-            assert join(state, state) == state
-            assert join(state, whole) == whole
+            assert merge_states(state, state) == state
+            assert merge_states(state, whole) == whole
 
     holds()
 
@@ -116,18 +116,18 @@ def test_reordered_and_duplicated_deltas_produce_the_full_state(kind: TypeName) 
         steps = st.lists(st.tuples(replicas, replicas, st.none() | updates), max_size=12)
         for at, other, update in data.draw(steps):
             if update is None:
-                held[at] = join(held[at], held[other])
+                held[at] = merge_states(held[at], held[other])
                 continue
             counts[at] += 1
             change = delta(held[at], update, (f"n{at}", counts[at]))
-            whole = join(held[at], change)
-            assert whole == apply(held[at], update, (f"n{at}", counts[at]), 0)
+            whole = merge_states(held[at], change)
+            assert whole == apply_update(held[at], update, (f"n{at}", counts[at]), 0)
             held[at] = whole
             deltas.append(change)
         by_deltas = empty
         for change in data.draw(st.permutations(deltas + deltas[:3])):
-            by_deltas = join(by_deltas, change)
-        by_states = join(join(held[0], held[1]), held[2])
+            by_deltas = merge_states(by_deltas, change)
+        by_states = merge_states(merge_states(held[0], held[1]), held[2])
         assert plain(by_deltas) == plain(by_states)
         assert by_deltas == by_states
 
@@ -139,7 +139,7 @@ def test_gap_in_seen_dots_is_kept_until_it_is_filled() -> None:
     assert late == SeenDots({"a": 1}, (("a", 3), ("b", 2)))
     assert not late.covers(("a", 2))
     assert late.covers(("a", 3))
-    assert join_seen(late, seen_dots([("a", 2)])) == SeenDots({"a": 3}, (("b", 2),))
+    assert merge_seen_dots(late, seen_dots([("a", 2)])) == SeenDots({"a": 3}, (("b", 2),))
 
 
 class Key(RuleBasedStateMachine):
@@ -298,32 +298,32 @@ TestASetIsAddWins.settings = TestACounterIsExact.settings
 
 
 def test_an_addition_wins_over_a_concurrent_removal() -> None:
-    a = apply(TYPES["set"].empty, SetAdd(("x",)), ("a", 1))
-    removed = apply(a, SetRemove(("x",)), ("b", 1))
-    again = apply(a, SetAdd(("x",)), ("a", 2))
+    a = apply_update(TYPES["set"].empty, SetAdd(("x",)), ("a", 1))
+    removed = apply_update(a, SetRemove(("x",)), ("b", 1))
+    again = apply_update(a, SetAdd(("x",)), ("a", 2))
     assert plain(removed) == []
-    assert plain(join(removed, again)) == ["x"]
+    assert plain(merge_states(removed, again)) == ["x"]
 
 
 def test_an_update_of_a_field_wins_over_its_concurrent_removal() -> None:
-    a = apply(TYPES["map"].empty, MapUpdate("tags", SetAdd(("old",))), ("a", 1))
-    removed = apply(a, MapRemove("tags"), ("b", 1))
-    updated_field = apply(a, MapUpdate("tags", SetAdd(("new",))), ("a", 2))
+    a = apply_update(TYPES["map"].empty, MapUpdate("tags", SetAdd(("old",))), ("a", 1))
+    removed = apply_update(a, MapRemove("tags"), ("b", 1))
+    updated_field = apply_update(a, MapUpdate("tags", SetAdd(("new",))), ("a", 2))
     assert plain(removed) == {}
-    assert plain(join(removed, updated_field)) == {"tags": ["new"]}
+    assert plain(merge_states(removed, updated_field)) == {"tags": ["new"]}
 
 
 def test_concurrent_field_updates_of_different_types_are_both_kept() -> None:
-    a = apply(TYPES["map"].empty, MapUpdate("x", CounterAdd(2)), ("a", 1))
-    b = apply(TYPES["map"].empty, MapUpdate("x", SetAdd(("e",))), ("b", 1))
-    assert plain(join(a, b)) == {"x": {"counter": 2, "set": ["e"]}}
+    a = apply_update(TYPES["map"].empty, MapUpdate("x", CounterAdd(2)), ("a", 1))
+    b = apply_update(TYPES["map"].empty, MapUpdate("x", SetAdd(("e",))), ("b", 1))
+    assert plain(merge_states(a, b)) == {"x": {"counter": 2, "set": ["e"]}}
 
 
 def test_causally_later_lww_write_wins_despite_clock_skew() -> None:
-    ahead = apply(TYPES["lww"].empty, LwwSet("ahead"), ("a", 1), 9_000)
-    behind = apply(ahead, LwwSet("behind"), ("b", 1), 5)
-    assert plain(join(ahead, behind)) == "behind"
-    assert plain(join(behind, ahead)) == "behind"
+    ahead = apply_update(TYPES["lww"].empty, LwwSet("ahead"), ("a", 1), 9_000)
+    behind = apply_update(ahead, LwwSet("behind"), ("b", 1), 5)
+    assert plain(merge_states(ahead, behind)) == "behind"
+    assert plain(merge_states(behind, ahead)) == "behind"
 
 
 def update(held: Versions, change: Update, actor: str = "n1.1.1") -> Versions:

@@ -160,7 +160,7 @@ def test_drained_node_coordinates_requests_without_owning_partitions(world: Worl
     assert world.call("n3", DrainCommand(on=True)) is None
     world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")
     node = world.node("n3")
-    assert node.placement.owned() == ()
+    assert node.placement.owned_partitions() == ()
     assert all(n.members.alive(NodeId("n3")) for n in world.live() if n.name != "n3")
     put(world, "n3", b"through n3", b"v")
     assert read(world, "n3", b"through n3") == {b"v"}
@@ -179,7 +179,9 @@ def test_drain_survives_a_restart_and_can_be_reverted(
     world.run(2)
     assert all("n3" not in n.placement.ring.members for n in world.live())
     world.call("n3", DrainCommand(on=False))
-    world.until(lambda: world.agreed() and bool(world.node("n3").placement.owned()), 5, "places")
+    world.until(
+        lambda: world.agreed() and bool(world.node("n3").placement.owned_partitions()), 5, "places"
+    )
     for i in range(80):
         assert read(world, "n3", b"key%d" % i) == {b"v%d" % i}
 
@@ -200,8 +202,8 @@ def test_leaving_node_hands_its_hints_to_other_nodes(world: World) -> None:
     for i in range(120):
         put(world, "n1", b"later%d" % i, b"v")
     world.run(1)
-    keeper = next(n.name for n in world.live() if n.hints.depth(NodeId("n2")))
-    kept = world.node(keeper).hints.depth(NodeId("n2"))
+    keeper = next(n.name for n in world.live() if n.hints.count_for_target(NodeId("n2")))
+    kept = world.node(keeper).hints.count_for_target(NodeId("n2"))
     request = world.ask(keeper, LeaveCommand())
     world.until(lambda: request in world.replies, 8, "the keeper to leave")
     assert drain_outcomes(world, keeper) == ["drained"]
@@ -240,7 +242,7 @@ def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: Worl
         return not not_ready_reason(said.payload)
 
     world.until(ready, 5, "n3 to be ready")
-    assert world.node("n3").placement.owned()
+    assert world.node("n3").placement.owned_partitions()
     assert not world.node("n3").transfers.receiving
 
 

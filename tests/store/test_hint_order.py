@@ -61,7 +61,7 @@ async def test_hints_from_lmdb_expire_oldest_first(single_node: World, tmp_path:
     finally:
         store.close()
     assert hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
-    hints.retry(ABSENT)
+    hints.retry_delivery(ABSENT)
     assert hints.depths() == (HintCount(ABSENT, 20, now - SECOND),)
 
 

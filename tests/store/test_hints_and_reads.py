@@ -70,7 +70,7 @@ def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> Non
     for key in keys(40):
         put(world, at, key, b"v")
     world.run(0.5)
-    owed = sum(node.hints.depth(gone) for node in world.live())
+    owed = sum(node.hints.count_for_target(gone) for node in world.live())
     held = {key: holders(world, key) for key in keys(40)}
     assert owed > 0
     world.until(lambda: world.drained(), 6, "the hints to expire")
@@ -104,7 +104,7 @@ def test_three_node_cluster_delivers_hints_to_a_restarted_node() -> None:
     for number, key in enumerate(keys(40)):
         put(world, f"n{number % 2 + 1}", key, b"v")
     world.run(0.5)
-    assert sum(node.hints.depth(NodeId("n3")) for node in world.live()) == 40
+    assert sum(node.hints.count_for_target(NodeId("n3")) for node in world.live()) == 40
     world.start("n3")
     world.until(lambda: all("n3" in holders(world, key) for key in keys(40)), 3, "its hints")
     world.until(lambda: world.drained(), 3)
@@ -188,7 +188,7 @@ def test_one_slow_replica_does_not_slow_a_read(speculative: bool) -> None:
     put(world, "n1", b"key", b"v")
     world.run(0.5)
     reader = world.owners(b"key")[0]
-    slow = world.node(reader).placement.readers(partition_of(b"key", 64))[1]
+    slow = world.node(reader).placement.read_targets(partition_of(b"key", 64))[1]
     world.pause(slow)
     started = world.now
     response = world.call(reader, GetRequest(b"key"))
@@ -219,7 +219,7 @@ def test_speculative_read_still_satisfies_the_requested_quorum() -> None:
     put(world, "n1", b"key", b"v")
     world.run(0.5)
     reader = world.owners(b"key")[0]
-    slow = world.node(reader).placement.readers(partition_of(b"key", 64))[1]
+    slow = world.node(reader).placement.read_targets(partition_of(b"key", 64))[1]
     world.pause(slow)
     request = world.ask(reader, GetRequest(b"key", r=3, pr=3))
     world.run(0.5)

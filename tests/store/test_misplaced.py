@@ -130,11 +130,11 @@ def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> No
     write = ReplicaWrite(7, partition, key, versions, n2)
     packet = Packet("masterless", other.name, other.epoch, 10**6, world.now, False, write)
     world.give(world.hosts[n1], Received(packet, world.hosts[other.name].address, 50))
-    assert world.node("n1").hints.depth(n2) == 1
+    assert world.node("n1").hints.count_for_target(n2) == 1
     world.start("n5", ("n1",))
     world.until(lambda: len(world.node("n1").placement.ring.members) == 5, 5)
     assert not world.node("n1").placement.owns(partition)
     world.start("n2", ("n1",))
-    world.until(lambda: not world.node("n1").hints.depth(n2), 10, "the hint to go home")
+    world.until(lambda: not world.node("n1").hints.count_for_target(n2), 10, "the hint to go home")
     world.run(0.02)
     assert world.hosts[n1].disk.record(partition, key) is not None

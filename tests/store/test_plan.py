@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.store.ring import PlanError, Ring, build_ring, plan
+from cluster.store.ring import PlanError, Ring, build_ring, plan_ring_change
 from cluster.values.members import NodeId
 
 SLACK = 1.06
@@ -20,7 +20,7 @@ def ring_of(members: tuple[NodeId, ...], partitions: int = 64) -> Ring:
 
 
 def test_join_plan_moves_exactly_the_replicas_that_the_new_ring_requires() -> None:
-    found = plan(ring_of(FIVE), (N9,), (), 3, SLACK, KEYS)
+    found = plan_ring_change(ring_of(FIVE), (N9,), (), 3, SLACK, KEYS)
     after = ring_of((*FIVE, N9))
     places = [(p, o) for p, owners in enumerate(after.owners) for o in owners]
     before = ring_of(FIVE).owners
@@ -37,7 +37,7 @@ def test_join_plan_moves_exactly_the_replicas_that_the_new_ring_requires() -> No
 
 def test_drain_plan_moves_the_replicas_of_the_node_and_few_others() -> None:
     held = ring_of(FIVE).load()[N3]
-    found = plan(ring_of(FIVE), (), (N3,), 3, SLACK, KEYS)
+    found = plan_ring_change(ring_of(FIVE), (), (N3,), 3, SLACK, KEYS)
     assert held <= len(found.moves) <= 1.2 * held
     share = next(s for s in found.shares if s.node == N3)
     assert (share.before, share.after, share.gains, share.gives) == (held, 0, 0, held)
@@ -46,15 +46,15 @@ def test_drain_plan_moves_the_replicas_of_the_node_and_few_others() -> None:
 
 
 def test_plan_reports_under_replication() -> None:
-    three = plan(ring_of(FIVE), (), (N1, N2), 3, SLACK, KEYS)
+    three = plan_ring_change(ring_of(FIVE), (), (N1, N2), 3, SLACK, KEYS)
     assert three.short_after == 0
-    two = plan(ring_of((N1, N2, N3)), (), (N3,), 3, SLACK, KEYS)
+    two = plan_ring_change(ring_of((N1, N2, N3)), (), (N3,), 3, SLACK, KEYS)
     assert (two.short_before, two.short_after) == (0, 64)
     assert two.moves == ()
 
 
 def test_missing_key_counts_are_unknown_rather_than_zero() -> None:
-    found = plan(ring_of(FIVE), (N9,), (), 3, SLACK, {})
+    found = plan_ring_change(ring_of(FIVE), (N9,), (), 3, SLACK, {})
     assert found.keys is None
     assert all(m.keys is None for m in found.moves)
 
@@ -71,7 +71,7 @@ def test_invalid_change_is_rejected_with_a_code(
     joins: tuple[NodeId, ...], drains: tuple[NodeId, ...], code: str
 ) -> None:
     with pytest.raises(PlanError) as caught:
-        plan(ring_of(FIVE), joins, drains, 3, SLACK, KEYS)
+        plan_ring_change(ring_of(FIVE), joins, drains, 3, SLACK, KEYS)
     assert caught.value.code == code
 
 
@@ -80,7 +80,7 @@ def test_plan_conserves_the_number_of_replicas(size: int, gone: set[int], come: 
     members = tuple(NodeId(f"m{i}") for i in range(size))
     drains = tuple(members[i] for i in sorted(gone) if i < size - 1)
     joins = tuple(NodeId(f"j{i}") for i in range(come))
-    found = plan(ring_of(members), joins, drains, 3, SLACK, KEYS)
+    found = plan_ring_change(ring_of(members), joins, drains, 3, SLACK, KEYS)
     for share in found.shares:
         assert share.before + share.gains - share.gives == share.after
     left = size - len(drains) + come

@@ -123,7 +123,7 @@ def test_write_for_a_dead_owner_succeeds_and_is_delivered_as_a_hint(world: World
     for i in range(40):
         assert write(world, live[i % 4], b"key%d" % i, b"v").outcome == "ok"
     world.run(1)
-    waiting = sum(node.hints.depth(gone) for node in world.live())
+    waiting = sum(node.hints.count_for_target(gone) for node in world.live())
     assert waiting > 0
     world.start(gone)
     world.until(lambda: world.drained(), 5, "hints to drain")
@@ -259,7 +259,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
     )
     assert newcomer.transfers.receiving
     world.until(world.agreed, 10, "the newcomer to be filled")
-    for partition in newcomer.placement.owned():
+    for partition in newcomer.placement.owned_partitions():
         sources = {
             f.payload.source
             for f in world.facts
@@ -269,7 +269,7 @@ def test_a_new_owner_is_readable_only_after_merging_from_two_holders(world: Worl
         }
         assert len(sources) >= 2
     assert {p.partition for p in world.told(PartitionFilled, by="n6")} >= set(
-        newcomer.placement.owned()
+        newcomer.placement.owned_partitions()
     )
     for i in range(100):
         assert read(world, "n6", b"key%d" % i) == {b"v%d" % i}
@@ -337,7 +337,7 @@ def test_stored_hints_are_delivered_after_a_restart(world: World) -> None:
     for i in range(30):
         write(world, live[i % 4], b"key%d" % i, b"v")
     world.run(0.5)
-    keeper = next(n.name for n in world.live() if n.hints.depth(gone))
+    keeper = next(n.name for n in world.live() if n.hints.count_for_target(gone))
     world.kill(keeper)
     world.start(gone)
     world.start(keeper)

@@ -56,7 +56,7 @@ def test_owners_are_distinct_members_and_do_not_depend_on_the_order_of_names(
     ring = build_ring(tuple(members), 64, 3, SLACK)
     assert ring == build_ring(tuple(reversed(members)), 64, 3, SLACK)
     for partition, owners in enumerate(ring.owners):
-        ranked = ring.ranking(partition)
+        ranked = ring.preference_list(partition)
         assert len(set(owners)) == 3
         assert ranked[:3] == owners
         assert sorted(ranked) == sorted(members)

@@ -41,13 +41,17 @@ def loaded(config: Config, nodes: int = 3) -> World:
 
 
 def row(world: World, name: str, partition: int) -> TransferRow:
-    rows = world.node(name).transfers.rows()
+    rows = world.node(name).transfers.status_rows()
     return next(r for r in rows if r.partition == partition)
 
 
 def running(world: World, name: str) -> list[TransferRow]:
     node = world.hosts[NodeId(name)].node
-    return [r for r in node.transfers.rows() if r.state == "running"] if node is not None else []
+    return (
+        [r for r in node.transfers.status_rows() if r.state == "running"]
+        if node is not None
+        else []
+    )
 
 
 def pages_to(world: World, name: str) -> list[FetchPage]:
@@ -71,7 +75,9 @@ def test_transfer_respects_its_bandwidth_limit_and_reports_progress() -> None:
     assert all(p.keys <= p.total and 0 < p.rate <= 44_000 for p in told)
     assert all(p.eta_us is not None for p in told)
     queued = world.told(TransfersQueued, by="n4")
-    assert {p for q in queued for p in q.partitions} >= set(world.node("n4").placement.owned())
+    assert {p for q in queued for p in q.partitions} >= set(
+        world.node("n4").placement.owned_partitions()
+    )
 
 
 def test_transfer_without_a_limit_is_not_throttled() -> None:
@@ -119,7 +125,7 @@ def test_transfer_resumes_when_the_new_owner_restarts() -> None:
 
 def own_keys(world: World, name: str) -> list[tuple[int, bytes]]:
     """Return the keys that other nodes store in the partitions that a node owns."""
-    owned = set(world.node(name).placement.owned())
+    owned = set(world.node(name).placement.owned_partitions())
     disks = [h.disk for h in world.hosts.values() if h.name != name]
     return sorted(
         {(p, k) for d in disks for p, held in d.durable.records.items() if p in owned for k in held}

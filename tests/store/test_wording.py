@@ -10,7 +10,7 @@ from cluster.inputs import DrainCommand
 from cluster.messages import DeleteRequest, PutRequest, Refusal, WriteResponse
 from cluster.sim.simulator import NO_SPACE
 from cluster.store.replica import _TYPED_VALUE_CONFLICT
-from cluster.store.ring import PlanError, build_ring, plan
+from cluster.store.ring import PlanError, build_ring, plan_ring_change
 from cluster.store.transfer import CANCELLED
 from cluster.values.crdt import CounterAdd, MapUpdate, RegisterSet, SetAdd, Update
 from cluster.values.members import MemberState, NodeId
@@ -69,7 +69,7 @@ def test_wording_of_invalid_plans(
 ) -> None:
     slack = DEMO.ring.load_slack
     with pytest.raises(PlanError, match=text):
-        plan(build_ring((NodeId("n1"),), 4, 3, slack), joins, drains, 3, slack, [0] * 4)
+        plan_ring_change(build_ring((NodeId("n1"),), 4, 3, slack), joins, drains, 3, slack, [0] * 4)
 
 
 def test_wording_of_fixed_messages() -> None:

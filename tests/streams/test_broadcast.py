@@ -12,7 +12,7 @@ from cluster.config import MS, SECOND, SpreadConfig
 from cluster.facts import MessagesMissed
 from cluster.inputs import LinksCommand, PublishCommand
 from cluster.messages import BroadcastDigest, BroadcastItem, Refusal
-from cluster.streams.topics import MessageLog, tree_links
+from cluster.streams.topics import MessageLog, tree_neighbours
 from cluster.values.members import NodeId
 from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 
@@ -22,7 +22,7 @@ from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 @given(st.integers(1, 200), st.integers(1, 8), st.text(min_size=1, max_size=5))
 def test_member_links_form_a_spanning_tree(count: int, branches: int, topic: str) -> None:
     names = [NodeId(f"n{i:03}") for i in range(count)]
-    links = {name: tree_links(names, name, topic, branches) for name in names}
+    links = {name: tree_neighbours(names, name, topic, branches) for name in names}
     assert all(a in links[b] for a in names for b in links[a])
     assert sum(map(len, links.values())) == 2 * (count - 1)
     assert all(len(near) <= branches + 1 for near in links.values())
@@ -36,7 +36,8 @@ def test_member_links_form_a_spanning_tree(count: int, branches: int, topic: str
 def test_topics_have_different_tree_roots() -> None:
     names = [NodeId(f"n{i:02}") for i in range(25)]
     degrees = [
-        next(n for n in names if len(tree_links(names, n, f"topic {i}", 5)) == 5) for i in range(20)
+        next(n for n in names if len(tree_neighbours(names, n, f"topic {i}", 5)) == 5)
+        for i in range(20)
     ]
     assert len(set(degrees)) > 8
 
@@ -217,12 +218,14 @@ def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: in
                 assert ledger.learn(item, 0) != ledger.learn(item, 0)
     left, right = ledgers
     for teller, asker in ((left, right), (right, left)):
-        wanted = teller.lacks(asker.heads())
-        news = [asker.learn(item, 0) for item in teller.missing(asker.heads(), 0)]
+        wanted = teller.is_behind_peer(asker.stream_positions())
+        news = [asker.learn(item, 0) for item in teller.missing(asker.stream_positions(), 0)]
         assert all(news)
-        assert wanted == any(teller.learn(i, 0) for i in list(asker.missing(teller.heads(), 0)))
-    assert not left.lacks(right.heads())
-    assert not right.lacks(left.heads())
+        assert wanted == any(
+            teller.learn(i, 0) for i in list(asker.missing(teller.stream_positions(), 0))
+        )
+    assert not left.is_behind_peer(right.stream_positions())
+    assert not right.is_behind_peer(left.stream_positions())
     assert {i.number for i in left.history("t")} == {i.number for i in right.history("t")}
 
 
@@ -234,10 +237,10 @@ def test_message_log_is_bounded_and_ignores_duplicates() -> None:
             ledger.learn(item, 0)
             assert not ledger.learn(item, 0)
     assert len(ledger) == 100
-    assert len(ledger.heads()) <= 20
+    assert len(ledger.stream_positions()) <= 20
     for number in range(1_000, 2_000):
         ledger.learn(BroadcastItem("t", NodeId("n2"), 1, number, b"x"), 0)
-    assert max(len(head.above) for head in ledger.heads()) <= 50
+    assert max(len(head.above) for head in ledger.stream_positions()) <= 50
 
 
 def test_digest_exchange_does_not_resend_in_flight_messages() -> None:

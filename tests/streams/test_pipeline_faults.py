@@ -10,8 +10,8 @@ from hypothesis import strategies as st
 
 from cluster.config import DEMO, SECOND
 from cluster.messages import FlowDemand, FlowItem
-from cluster.streams.links import Inlet, Outlet
-from cluster.streams.pipeline import ArrivalSource, TokenBucket
+from cluster.streams.links import LinkReceiver, LinkSender
+from cluster.streams.pipeline import ConstantRateSource, TokenBucket
 from cluster.values.members import NodeId
 from cluster.values.pipelines import Way
 from tests.streams.pipeline_world import N1, N2, N3, Books, asked_and_sent, declare, three, world_of
@@ -86,9 +86,9 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
 def test_link_never_exceeds_demand_and_its_sender_counts_losses(
     steps: list[tuple[str, int]],
 ) -> None:
-    inlet, outlet = Inlet(DEMO.flow), Outlet()
+    inlet, outlet = LinkReceiver(DEMO.flow), LinkSender()
     link, life = 1, 5
-    inlet.renew(link, 9)
+    inlet.start_new_link(link, 9)
     made = had_before = 0
     last = FlowDemand("f", 1, 0, 9, link, 0, 0, 0)
 
@@ -118,20 +118,20 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
                 outlet.pending += [FlowItem(made + i, 0) for i in range(count)]
                 made += count
             case "send" | "drop":
-                for items in outlet.batches(7):
+                for items in outlet.take_sendable_batches(7):
                     if what == "send":
                         assert inlet.take(outlet.link, outlet.batch, outlet.sent, len(items))
                         again = inlet.take(outlet.link, outlet.batch, outlet.sent, len(items))
                         assert not again
             case "relink":
                 link += 1
-                inlet.renew(link, 9)
+                inlet.start_new_link(link, 9)
                 ask()
             case "rebirth":
                 had_before += inlet.received_total
                 life, link = life + 1, link + 1
-                inlet = Inlet(DEMO.flow)
-                inlet.renew(link, 9)
+                inlet = LinkReceiver(DEMO.flow)
+                inlet.start_new_link(link, 9)
                 ask()
             case "dead":
                 outlet.close()
@@ -142,7 +142,7 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
         assert outlet.sent <= outlet.requested
         assert outlet.requested <= inlet.requested or outlet.link < inlet.link
     link += 1
-    inlet.renew(link, 9)
+    inlet.start_new_link(link, 9)
     ask()
     # Every sent item has arrived, in this epoch or an earlier one, or is counted as lost.
     sent = made - len(outlet.pending)
@@ -151,13 +151,13 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
 
 @given(st.integers(1, 20_000), st.integers(0, 10**15), st.integers(0, 10 * SECOND))
 def test_source_items_arrive_exactly_on_schedule(rate: int, began: int, span: int) -> None:
-    source = ArrivalSource(rate, began, 0)
+    source = ConstantRateSource(rate, began, 0)
     count = source.arrived(began + span)
     assert count == 0 or source.arrival_time(count) <= began + span
     assert source.arrival_time(count + 1) > began + span
     source.taken = count
-    assert source.next_at() == source.arrival_time(count + 1)
-    assert source.waited_us(began + span) == 0
+    assert source.next_arrival_time() == source.arrival_time(count + 1)
+    assert source.oldest_wait_us(began + span) == 0
 
 
 @given(st.integers(1, 20_000), st.lists(st.integers(0, SECOND // 4), max_size=80))
@@ -166,7 +166,7 @@ def test_token_bucket_allows_its_rate_plus_one_burst(rate: int, rests: list[int]
     now = taken = 0
     for rest in rests:
         now += rest
-        while bucket.ready_at() <= now:
+        while bucket.next_token_time() <= now:
             bucket.take(now)
             taken += 1
             if taken > 50_000:

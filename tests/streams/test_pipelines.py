@@ -96,7 +96,7 @@ def test_stages_respect_demand_and_use_the_genstage_defaults() -> None:
     assert first_of_all >= 1_000
     assert all(total <= 1_000 + 8 * 200 for total in later)
     assert FlowSpec("x", "demand", three("demand").stages).max_demand == MAX_DEMAND == 1_000
-    assert FlowSpec("x", "demand", three("demand").stages).low == 500
+    assert FlowSpec("x", "demand", three("demand").stages).low_watermark == 500
 
 
 @pytest.mark.parametrize("way", EVERY_WAY)

@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from talk.cli import BUNDLED_DECK
-from talk.stage.recorded import read_visits
+from talk.stage.recorded import parse_slide_visits
 from tui.recording.rec_format import (
     MAGIC,
     VIEW_FACTS,
@@ -65,7 +65,9 @@ def _needed_snapshots(records: Sequence[Body | None]) -> list[PackedView]:
     """Return the empty snapshots that start a cluster, and those that keep seeking fast."""
     snapshots = [record for record in records if isinstance(record, PackedView)]
     needed = [s for s in snapshots if s is snapshots[0] or read_view(s.blob) == ClusterView()]
-    for visit in read_visits(record for record in records if isinstance(record, RecordedMark)):
+    for visit in parse_slide_visits(
+        record for record in records if isinstance(record, RecordedMark)
+    ):
         if visit.seq - max(s.seq for s in needed if s.seq <= visit.seq) > FOLD_FACTS_MAX:
             needed.append([s for s in snapshots if s.seq <= visit.seq][-1])
     return needed

@@ -100,7 +100,7 @@ start n2
 
 def read(text: str) -> Deck:
     """Parse a deck with the real measures and pairs."""
-    return read_deck(text, "deck.md", measures=MEASURES, pairs=frozenset(PAIRS))
+    return read_deck(text, "deck.md", measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
 async def checked(

@@ -16,7 +16,7 @@ ADDED_MAX = 10
 
 
 async def test_every_claim_holds_in_the_bundled_recording() -> None:
-    deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, pairs=frozenset(PAIRS))
+    deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
     assert deck.fallback == "road.rec"
     recorded = open_recording(SLIDES / deck.fallback, deck, real_time=False)
     assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"

@@ -10,8 +10,15 @@ from xml.etree import ElementTree as Xml
 import pytest
 
 from cluster.config import SECOND
-from talk.check import DeckReport, SlideReport, claimed_experiments, slide_order
-from talk.report import as_json, as_junit, failure_lines, sanitize_xml, slide_line, summary_line
+from talk.check import DeckReport, SlideReport, experiments_with_claims, slide_order
+from talk.report import (
+    as_json,
+    as_junit,
+    failure_lines,
+    sanitize_xml,
+    slide_summary_line,
+    summary_line,
+)
 from tests.talk.small_decks import BAD, GOOD, checked, looked_at, read
 
 
@@ -122,8 +129,8 @@ def test_questions_and_appendix_are_checked_after_the_main_sequence() -> None:
 
 def test_claimed_pairs_are_listed_before_they_run() -> None:
     deck = read("a\n\n```claim\npair modulo\n```\n<!-- end_slide -->\nb\n")
-    assert claimed_experiments(deck) == ["modulo"]
-    assert claimed_experiments(deck, 1) == []
+    assert experiments_with_claims(deck) == ["modulo"]
+    assert experiments_with_claims(deck, 1) == []
 
 
 def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
@@ -136,4 +143,4 @@ def test_broken_and_unknown_claims_fail_the_check(bad: DeckReport) -> None:
 @pytest.mark.wording
 def test_summary_of_a_passed_check_has_this_wording(good: DeckReport) -> None:
     assert summary_line(good) == "4 of 4 claims held, on simulated nodes"
-    assert slide_line(slide(good, 2)).endswith("3 of 3 claims")
+    assert slide_summary_line(slide(good, 2)).endswith("3 of 3 claims")

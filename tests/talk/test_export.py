@@ -10,7 +10,7 @@ from xml.etree import ElementTree as Xml
 
 import pytest
 
-from cluster.experiments.overlay.simulation import broadcast_traces
+from cluster.experiments.overlay.simulation import record_broadcast_traces
 from talk.check import DeckReport, check
 from talk.export import FRAMES, Shot, ShotCollector, page
 from talk.report import summary_line
@@ -18,7 +18,7 @@ from talk.stage.simulated import SimulatedBackend
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.small_decks import GOOD, read
 from tui.draw.frame import Frame
-from tui.draw.svg import svg
+from tui.draw.svg import frame_to_svg
 
 DECK = read(
     GOOD.replace("A short road", "A <short> & narrow road").replace("hold\n", "sleep 1s\nhold\n")
@@ -42,7 +42,7 @@ def test_svg_text_keeps_its_cell_positions() -> None:
     frame = Frame(20, 3)
     frame.text(2, 1, "a <b> & c", "suspect", bold=True)
     frame.text(14, 1, "far", "", bg="selected.bg")
-    root = Xml.fromstring(svg(frame))
+    root = Xml.fromstring(frame_to_svg(frame))
     texts = [element for element in root.iter() if element.tag.endswith("}text")]
     assert [element.text for element in texts] == ["a <b> & c", "far"]
     assert [element.get("x") for element in texts] == ["20", "140"]
@@ -106,7 +106,7 @@ def test_animation_is_exported_as_frames_including_the_last() -> None:
     collector, deck = ShotCollector(120, 36), read(FILMS)
     report = asyncio.run(check(deck, SimulatedBackend(1), lambda _slide: None, on_step=collector))
     assert "simulating" in collector.shots()[0].frames[0], "the animation is not computed yet"
-    collector.film = broadcast_traces(1, 60)
+    collector.film = record_broadcast_traces(1, 60)
     wave, mesh = collector.shots()
     assert len(wave.frames) == len(mesh.frames) == FRAMES
     assert len(set(wave.frames)) > FRAMES // 2
@@ -160,7 +160,7 @@ async def test_export_is_one_page_that_fits_a_phone(html: str, tmp_path: Path) -
 async def test_browser_plays_an_animation_and_prints_its_last_frame(tmp_path: Path) -> None:
     collector = ShotCollector(120, 36)
     report = await check(read(FILMS), SimulatedBackend(1), lambda _slide: None, on_step=collector)
-    collector.film = broadcast_traces(1, 60)
+    collector.film = record_broadcast_traces(1, 60)
     file = tmp_path / "talk.html"
     file.write_text(page(report, collector.shots(), seed=1), encoding="utf-8")
     frames = "[...document.querySelectorAll('#slide-2 svg')]"

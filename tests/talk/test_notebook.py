@@ -29,7 +29,7 @@ ENDS_WITHIN_S = 10
 def road() -> str:
     """Return the notebook of the bundled talk, without measurements."""
     path = ROOT / "talk" / "slides" / "road.md"
-    deck = open_deck(str(path), measures=MEASURES, pairs=frozenset(PAIRS))
+    deck = open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
     return render_notebook(DeckReport(deck, slides, "simulated nodes"), seed=1)
 

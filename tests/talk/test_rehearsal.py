@@ -17,7 +17,7 @@ from talk.rehearsal import KIND, Rehearsal, experiment_results_path, slide_names
 from talk.report import failure_lines
 from talk.stage.backend import TalkBackendError
 from talk.stage.performance import Performance
-from talk.stage.recorded import RecordedBackend, open_recording, read_visits
+from talk.stage.recorded import RecordedBackend, open_recording, parse_slide_visits
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, checked, read
 from tui.recording.reader import Recording
@@ -106,7 +106,7 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
     path, told = made
     with Recording(path) as recording:
         assert recording.header.source == "talk"
-        found = read_visits(recording.marks)
+        found = parse_slide_visits(recording.marks)
         views = [recording.view(visit.end_seq) for visit in found]
     assert [visit.name for visit in found] == slide_names(read(TWO).slides)
     acts = [[act.label for act in visit.acts] for visit in found]
@@ -199,9 +199,9 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
     told = Performance(deck, backend)
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
-    told.forward()
+    told.step_forward()
     for _ in range(100):
         await told.settled()
         told.tick()
@@ -318,7 +318,7 @@ def test_cluster_recording_is_rejected_as_a_rehearsal(
     from tui.recording.writer import Recorder
 
     with Recording(made[0]) as recording:
-        facts = recording.between(0, 50)
+        facts = recording.facts_between(0, 50)
     path = tmp_path / "cluster.rec"
     with Recorder(path, "a cluster", facts[0].at) as recorder:
         recorder.observe(facts, facts[-1].at)

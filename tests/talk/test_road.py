@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from cluster.experiments.pairs.model import PAIRS
-from talk.check import DeckReport, check, claimed_experiments
+from talk.check import DeckReport, check, experiments_with_claims
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
@@ -34,7 +34,7 @@ STANDARD_TERMS = (
 
 def road() -> Deck:
     """Parse the bundled deck as the stage does."""
-    return open_deck(str(BUNDLED_DECK), measures=MEASURES, pairs=frozenset(PAIRS))
+    return open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
 def test_deck_has_the_seven_parts_of_the_2018_talk() -> None:
@@ -70,7 +70,7 @@ def test_each_question_has_a_table_or_a_demonstration_on_a_fresh_cluster() -> No
 
 
 def test_every_distributed_systems_experiment_is_shown() -> None:
-    assert set(PAIRS) - set(claimed_experiments(road())) == {"three-ways"}
+    assert set(PAIRS) - set(experiments_with_claims(road())) == {"three-ways"}
 
 
 def test_notes_take_38_to_45_minutes() -> None:
@@ -137,7 +137,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
 async def check_on_simulated_nodes(seed: int) -> DeckReport:
     deck = road()
     workers = PairWorkers(seed)
-    workers.prefetch(claimed_experiments(deck))
+    workers.prefetch_results(experiments_with_claims(deck))
     backend = SimulatedBackend(seed, workers)
     try:
         return await check(deck, backend, lambda _report: None)

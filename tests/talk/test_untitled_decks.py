@@ -9,7 +9,7 @@ from talk.check import DeckReport, SlideReport
 from talk.export import page
 from talk.notebook import render_notebook
 from talk.rehearsal import slide_names
-from talk.report import slide_line
+from talk.report import slide_summary_line
 from tests.talk.small_decks import read
 
 MARP = "---\nmarp: true\n---\n\n# First\n\nalpha\n\n---\n\n# Second\n\nbeta\n"
@@ -33,7 +33,7 @@ def test_exports_contain_every_slide(text: str) -> None:
 
 def test_headings_name_the_slides_and_the_deck() -> None:
     report = report_of(MARP)
-    assert "Second" in slide_line(report.slides[1])
+    assert "Second" in slide_summary_line(report.slides[1])
     assert "<title>First</title>" in page(report, (), seed=1)
     assert "\n## Second\n\nbeta" in render_notebook(report, seed=1)
 

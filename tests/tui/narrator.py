@@ -46,7 +46,7 @@ from cluster.values.snapshot import (
     OperationRates,
     RingTable,
     TreeComparison,
-    bucket_of,
+    duration_bucket_index,
 )
 from tui.view.model import LAB, OBSERVER
 
@@ -374,7 +374,11 @@ class Teller:
 
 def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
     """Return a latency histogram with one slow request and otherwise equal durations."""
-    return {bucket_of(most_us): count - 1, bucket_of(last_us): 1} if count > 1 else {}
+    return (
+        {duration_bucket_index(most_us): count - 1, duration_bucket_index(last_us): 1}
+        if count > 1
+        else {}
+    )
 
 
 @lru_cache(maxsize=32)

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster
 from tests.tui.story import DEAD, KILLED, QUIET, scene_at, story
 from tui.dashboard.options import DashboardOptions
-from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowReplay
+from tui.dashboard.slow_replay import LEAD_US, NO_FAILURE, SlowMotionReplay
 from tui.fold.fold import fold
 from tui.footer import fit_actions, footer_actions
 from tui.keys import KEYS
@@ -89,7 +89,7 @@ def test_replay_in_a_recording_returns_to_where_it_started() -> None:
         view = fold(view, [fact])
         timeline.add([fact], view, fact.at)
     timeline.growing = False
-    playback, replay, end = TimelineView(timeline), SlowReplay(), timeline.end_us
+    playback, replay, end = TimelineView(timeline), SlowMotionReplay(), timeline.end_us
     for start in (QUIET, DEAD):
         playback.seek(start, end)
         origin = playback.player

@@ -16,9 +16,9 @@ from tui.terminal import (
     ATTRIBUTES,
     BACKGROUND,
     enable_ascii_fallback,
-    has_unicode,
     is_light,
     lightness,
+    supports_unicode,
     wants_ascii,
 )
 
@@ -77,7 +77,7 @@ def printed(text: str, encoding: str, monkeypatch: pytest.MonkeyPatch) -> bytes:
     enable_ascii_fallback()
     stream.write(text)
     stream.flush()
-    assert has_unicode(stream) == (encoding == "utf-8")
+    assert supports_unicode(stream) == (encoding == "utf-8")
     return raw.getvalue()
 
 
@@ -94,7 +94,7 @@ def test_c_locale_selects_ascii(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "stderr", stream)
     monkeypatch.setenv("LC_ALL", "C")
     enable_ascii_fallback()
-    assert not has_unicode(stream)
+    assert not supports_unicode(stream)
     assert not wants_ascii({})
     assert not wants_ascii({"LC_ALL": "C.UTF-8"})
     assert not wants_ascii({"LC_ALL": "C", "PYTHONIOENCODING": "utf-8"})

@@ -11,13 +11,13 @@ from tui.cli.commands.guide import pages
 from tui.draw.frame import Frame
 from tui.names import TAB_DIGITS
 from tui.scene import Scene
-from tui.screens.sheets.term_sheet import paint_term
+from tui.screens.sheets.term_sheet import paint_glossary_popup
 from tui.terms import TERM_NAMES, TERMS, look_up, suggest
 
 
 def sheet(word: str, width: int = 80, height: int = 24) -> str:
     frame = Frame(width, height)
-    paint_term(frame, Scene(view_at(DEAD), DEAD, term=word))
+    paint_glossary_popup(frame, Scene(view_at(DEAD), DEAD, term=word))
     assert_known_roles(frame)
     return " ".join(" ".join(frame.lines()).replace("│", " ").split())
 

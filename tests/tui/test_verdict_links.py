@@ -10,7 +10,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tests.tui.story import DEAD, KILLED, N4, QUIET, SUSPECTED, view_at
 from tui.draw.frame import Jump
-from tui.screens.panels.links import finding_target, line_links, text_links
+from tui.screens.panels.links import finding_target, status_line_links, text_links
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
 
 MOMENTS = [QUIET, KILLED + 500_000, SUSPECTED, DEAD, DEAD + 4_000_000, DEAD + 12_000_000]
@@ -23,7 +23,7 @@ NUMBER_START = re.compile(r"(?<![\w.-])\d")
 def test_every_number_of_a_verdict_is_a_link(at: int, width: int) -> None:
     view = view_at(at)
     line = verdict(view, at)
-    text, links = line.within(width), line_links(line, width, view)
+    text, links = line.text_for_width(width), status_line_links(line, width, view)
     for number in NUMBER_START.finditer(text):
         assert any(start <= number.start() < end for start, end, _ in links), text
     for start, end, jump in links:
@@ -37,7 +37,7 @@ def test_each_figure_leads_to_the_screen_of_its_finding() -> None:
     line = verdict(view, SUSPECTED)
     links = [
         (line.text[start:end].split()[0], jump)
-        for start, end, jump in line_links(line, TEXT_MAX, view)
+        for start, end, jump in status_line_links(line, TEXT_MAX, view)
     ]
     assert ("n4", Jump("node", node=N4)) in links
     assert ("0.42", Jump("recovery", node=N4)) in links

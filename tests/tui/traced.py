@@ -15,7 +15,7 @@ from tui.draw.frame import Frame
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.status.stories.story import Story, build_story, story_roots
-from tui.status.stories.story_selection import StorySelection
+from tui.status.stories.story_selection import TraceSelection
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
@@ -69,7 +69,7 @@ def put(number: int) -> Scene:
     """Return a scene in which one of the operations is pinned."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
-    return Scene(seen, now, can_inject_faults=True, story_selection=StorySelection(found[number]))
+    return Scene(seen, now, can_inject_faults=True, story_selection=TraceSelection(found[number]))
 
 
 def missed() -> Scene:
@@ -78,7 +78,7 @@ def missed() -> Scene:
     assert scene.story_selection.story is not None
     return replace(
         scene,
-        story_selection=StorySelection(
+        story_selection=TraceSelection(
             scene.story_selection.story, scene.story_selection.story.arrows[0].sent
         ),
     )

@@ -112,7 +112,7 @@ def test_full_archive_forgets_its_oldest_receipts(monkeypatch: pytest.MonkeyPatc
     monkeypatch.setattr(receipts_module, "ARCHIVED_RECEIPTS_MAX", 4)
     archive, receipts = ReceiptArchive(), numbered(RECEIPTS_MAX + 10)
     kept = trim_receipts(receipts)
-    archive.keep_dropped(b"k", receipts, kept)
+    archive.archive_dropped(b"k", receipts, kept)
     assert [n for n in range(1, 12) if archive.find(b"k", kept, derive_write_id(n))] == [
         7,
         8,
@@ -120,5 +120,5 @@ def test_full_archive_forgets_its_oldest_receipts(monkeypatch: pytest.MonkeyPatc
         10,
         11,
     ]
-    assert archive.reaches_back(b"k", kept, since=8)
-    assert not archive.reaches_back(b"k", kept, since=7)
+    assert archive.covers_writes_since(b"k", kept, since=8)
+    assert not archive.covers_writes_since(b"k", kept, since=7)

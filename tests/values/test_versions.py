@@ -13,10 +13,10 @@ from cluster.values.versions import (
     Record,
     Versions,
     actor_for_write,
-    includes,
+    includes_versions,
     merge,
+    node_of_actor,
     put,
-    replica_of,
 )
 
 
@@ -98,7 +98,7 @@ def test_merge_commutes_associates_and_is_idempotent_over_diverged_replicas(
     assert merge(a, b) == merge(b, a)
     assert merge(merge(a, b), c) == merge(a, merge(b, c))
     assert merge(a, a) == a
-    assert includes(merge(a, b), a)
+    assert includes_versions(merge(a, b), a)
 
 
 @given(steps)
@@ -134,7 +134,7 @@ def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
     assert actor_for_write(held, "n1", 6, 1) == "n1.6.1"
     assert actor_for_write(None, "n1", 5, 9) == "n1.5.9"
     assert actor_for_write(Record(EMPTY), "n1", 5, 10) == "n1.5.a"
-    assert replica_of("n1.5.2") == "n1"
+    assert node_of_actor("n1.5.2") == "n1"
 
 
 def test_reusing_an_actor_after_dropping_its_record_would_lose_a_write() -> None:

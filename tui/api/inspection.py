@@ -16,7 +16,12 @@ from cluster.client.tls import client_context
 from tui.api.status import Status
 from tui.cli.cluster_queries import fetch_cluster_view
 from tui.cli.errors import CommandError
-from tui.cli.http_requests import REQUEST_TIMEOUT_S, RETRY_TIMEOUT_S, SHORT_TIMEOUT_S, command_error
+from tui.cli.http_requests import (
+    REQUEST_TIMEOUT_S,
+    RETRY_TIMEOUT_S,
+    SHORT_TIMEOUT_S,
+    to_command_error,
+)
 from tui.engines.errors import PollErrorKind
 from tui.engines.registry import EngineError, without_secrets
 from tui.sources.polled import read_cluster
@@ -78,7 +83,7 @@ def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
             with Client(address, token=token, tls=tls, timeout=timeout_s, retry_for=0) as client:
                 return client.request(method, path, body, headers)
         except RequestError as error:
-            raise command_error(address, error) from error
+            raise to_command_error(address, error) from error
 
     try:
         view, at = fetch_cluster_view(

@@ -213,7 +213,7 @@ class Simulation:
     def wipe(self, node: str) -> None:
         """Kill a node and erase its disk."""
         self.kill(node)
-        self._world.wipe(node)
+        self._world.wipe_disk(node)
 
     @_locked
     def start(self, node: str) -> None:

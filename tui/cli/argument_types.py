@@ -11,7 +11,7 @@ from typing import Final
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.parser import closest
-from tui.engines.registry import ENGINES, examples
+from tui.engines.registry import ENGINES, example_addresses
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
 """Copy of `cluster.values.rooms.ROOM_NAME_PATTERN`, which is too slow to import for `--help`."""
@@ -32,9 +32,9 @@ def address(text: str) -> str:
     name refers to a cluster in config.toml.
     """
     if re.fullmatch(r"[\w-]*[^\W\d][\w-]*", text):
-        from tui.cli.settings import address_of_name, settings_path
+        from tui.cli.settings import lookup_cluster_address, settings_path
 
-        if configured := address_of_name(text):
+        if configured := lookup_cluster_address(text):
             try:
                 return _parse_address(configured)
             except argparse.ArgumentTypeError as error:
@@ -68,7 +68,7 @@ def _parse_address(text: str) -> str:
 
 def _describe_invalid_address(text: str, scheme: str) -> str:
     """Return the error message. It omits the text before the last @, which might be a password."""
-    forms = ", ".join(examples())
+    forms = ", ".join(example_addresses())
     if re.fullmatch(r"[a-z]+", scheme) and (suggestion := closest(scheme, ENGINES)):
         return f"invalid address: unknown scheme {scheme}://; {suggestion}"
     if "@" in text:
@@ -79,7 +79,7 @@ def _describe_invalid_address(text: str, scheme: str) -> str:
     return f"invalid address {text!r}. Use HOST:PORT for a node's HTTP API, or one of {forms}"
 
 
-def room_name(text: str) -> str:
+def parse_room_name(text: str) -> str:
     if not re.match(ROOM_NAME, text):
         advice = (
             "use 1 to 64 letters, digits or the characters - _ . ~, and do not start with a dot"
@@ -88,21 +88,21 @@ def room_name(text: str) -> str:
     return text
 
 
-def header_text(text: str) -> str:
+def parse_header_value(text: str) -> str:
     """Validate a value for an HTTP header, such as a causal context or a content type."""
     if not (text.isascii() and text.isprintable()):
         raise argparse.ArgumentTypeError("the value must contain only printable ASCII characters")
     return text
 
 
-def whole_number(text: str, least: int, most: int, noun: str, rule: str) -> int:
-    """Parse a number from `least` to `most`. `noun` and `rule` describe it in the error message."""
-    if not (text.isascii() and text.isdigit() and least <= int(text) <= most):
-        raise argparse.ArgumentTypeError(f"invalid {noun} {text!r}: must be {rule}")
+def whole_number(text: str, minimum: int, maximum: int, value_name: str, requirement: str) -> int:
+    """Parse a number from `minimum` to `maximum`. `value_name` and `requirement` describe it in the error message."""
+    if not (text.isascii() and text.isdigit() and minimum <= int(text) <= maximum):
+        raise argparse.ArgumentTypeError(f"invalid {value_name} {text!r}: must be {requirement}")
     return int(text)
 
 
-def node_count(text: str) -> int:
+def parse_node_count(text: str) -> int:
     return whole_number(text, 1, 30, "number of nodes", "a whole number from 1 to 30")
 
 
@@ -111,7 +111,7 @@ def port(text: str) -> int:
     return whole_number(text, 0, 65_535, "port", "between 0 and 65535")
 
 
-def seconds(text: str) -> float:
+def parse_seconds(text: str) -> float:
     """Parse a positive duration in seconds, with an optional `s` suffix."""
     try:
         value = float(text.removesuffix("s"))
@@ -124,7 +124,7 @@ def seconds(text: str) -> float:
     return value
 
 
-def fraction_argument(text: str) -> float:
+def parse_fraction(text: str) -> float:
     try:
         value = float(text)
     except ValueError:
@@ -140,7 +140,7 @@ def non_negative_integer(text: str) -> int:
     return int(text)
 
 
-def milliseconds(text: str) -> int:
+def parse_milliseconds(text: str) -> int:
     """Parse an integer number of milliseconds between 0 and 60,000."""
     return whole_number(text, 0, 60_000, "duration", "between 0 and 60000 milliseconds")
 
@@ -169,7 +169,7 @@ def writable_file(text: str) -> str:
     return text
 
 
-def writable_directory(text: str) -> str:
+def parse_output_directory(text: str) -> str:
     """Check that an output directory is writable or can be created, without creating it."""
     nearest = os.path.abspath(text)
     while not os.path.lexists(nearest):

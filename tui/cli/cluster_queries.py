@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 from time import sleep
 from typing import Final, NamedTuple, TypeVar
 
-from cluster.analysis.node_clocks import significant_offset, to_local_time
+from cluster.analysis.node_clocks import significant_offset_us, to_local_time
 from cluster.api.http_client import HANGS
 from cluster.facts import (
     ClockCompared,
@@ -20,15 +20,15 @@ from cluster.facts import (
     FactsLost,
     SnapshotTaken,
     WindowTried,
-    read_fact,
-    read_facts,
+    decode_fact,
+    decode_facts,
 )
 from cluster.runtime.clock import now
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError
 from tui.fold.fold import fold
-from tui.sources.live import is_forwarded, is_reachable
+from tui.sources.live import has_usable_http_address, is_forwarded
 from tui.view.model import OBSERVER, ClusterView
 
 RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
@@ -59,11 +59,11 @@ def fetch_cluster_view(
     """
     snapshots, silent = _fetch_snapshots(send, address, no_response)
     failing: dict[Address, WindowTried] = {}
-    silent = [claim for claim in silent if is_reachable(claim)]
+    silent = [claim for claim in silent if has_usable_http_address(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
     failures = _fetch_concurrently(
-        _probe_failure, send, [claim.http_address for claim in down], no_response
+        _health_check_error, send, [claim.http_address for claim in down], no_response
     )
     stuck = [
         WindowTried(c.name, HANGS)
@@ -73,7 +73,7 @@ def fetch_cluster_view(
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
         failures = _fetch_concurrently(
-            _probe_failure, retry, [claim.http_address for claim in missing], no_response
+            _health_check_error, retry, [claim.http_address for claim in missing], no_response
         )
         failing = {
             claim.http_address: WindowTried(claim.name, failure)
@@ -122,7 +122,7 @@ def _fetch_snapshots(
     return [first, *(snapshot for snapshot in snapshots if snapshot is not None)], missing
 
 
-def _probe_failure(send: RequestSender, address: str) -> str:
+def _health_check_error(send: RequestSender, address: str) -> str:
     """Send a health check to a node, and return how the check failed, such as a refused connection.
 
     The result is empty if the node responds. It is also empty if this machine has no route to the
@@ -135,7 +135,7 @@ def _probe_failure(send: RequestSender, address: str) -> str:
     return ""
 
 
-class NodeRecords(NamedTuple):
+class FailureHistory(NamedTuple):
     """The failure history collected from the nodes of a cluster."""
 
     facts: list[Fact]
@@ -150,13 +150,13 @@ class NodeRecords(NamedTuple):
 
 def fetch_failure_history(
     send: RequestSender, address: str, no_response: type[Exception]
-) -> NodeRecords | None:
+) -> FailureHistory | None:
     """Collect the failure history and a snapshot from every node.
 
     Return None if the server at `address` is not a node. `no_response` is the exception that `send`
     raises if there is no response.
     """
-    first = _fetch_own_status(send, address)
+    first = _fetch_own_snapshot(send, address)
     if first is None:
         return None
     addresses = _http_addresses(first)
@@ -173,13 +173,13 @@ def fetch_failure_history(
         name: lost.count for name, facts in histories.items()
         if isinstance(lost := facts[0].payload, FactsLost)
     }  # fmt: skip
-    facts = sorted((f for history in histories.values() for f in history), key=_causal_order)
-    return NodeRecords(
+    facts = sorted((f for history in histories.values() for f in history), key=_causal_sort_key)
+    return FailureHistory(
         facts, list(histories), [name for name in addresses if name not in histories], forgotten
     )
 
 
-def _causal_order(fact: Fact) -> tuple[int, NodeId, int]:
+def _causal_sort_key(fact: Fact) -> tuple[int, NodeId, int]:
     return fact.hlc, fact.node, fact.seq
 
 
@@ -194,7 +194,7 @@ def query_each_node(
     The result is None for a member that doesn't respond. The mapping is empty if the server at
     `address` is not a node. `no_response` is the exception that `send` raises if there is no response.
     """
-    first = _fetch_own_status(send, address)
+    first = _fetch_own_snapshot(send, address)
     if first is None:
         return {}
     addresses = _http_addresses(first)
@@ -204,18 +204,18 @@ def query_each_node(
 
 def fetch_peer_addresses(send: RequestSender, address: str) -> list[Address]:
     """Return the HTTP addresses of the other members that the node at `address` knows."""
-    first = _fetch_own_status(send, address)
+    first = _fetch_own_snapshot(send, address)
     return [] if first is None else [*_http_addresses(first).values()]
 
 
-def unknown_peers(send: RequestSender, address: str, peers: Sequence[str]) -> str:
+def unknown_peers_error(send: RequestSender, address: str, peers: Sequence[str]) -> str:
     """Check that the node at `address` knows every name in `peers`. Return an error message, or an
     empty string if all names are known.
 
     A fault for a misspelled name would silently have no effect. `/fault` itself accepts any name,
     because the launcher sets faults on a new node before that node has discovered its peers.
     """
-    first = _fetch_own_status(send, address) if peers else None
+    first = _fetch_own_snapshot(send, address) if peers else None
     if first is None:
         return ""
     node_name = first.name
@@ -272,7 +272,7 @@ def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:
     snapshot makes up for old events that the history has discarded.
     """
     try:
-        facts = read_facts(send(address, "GET", "/record", b"", MESSAGE_PACK)[2])
+        facts = decode_facts(send(address, "GET", "/record", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
     last = _fetch_snapshot(send, address)
@@ -290,14 +290,14 @@ class _Snapshot(NamedTuple):
 
 def _fetch_snapshot(send: RequestSender, address: str) -> _Snapshot | None:
     try:
-        fact = read_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
+        fact = decode_fact(send(address, "GET", "/snapshot", b"", MESSAGE_PACK)[2])
     except UNDECODABLE:
         return None
-    ahead_us = significant_offset(fact.at, now())
+    ahead_us = significant_offset_us(fact.at, now())
     return _Snapshot(to_local_time([fact], ahead_us)[0], ahead_us)
 
 
-def _fetch_own_status(send: RequestSender, address: str) -> SnapshotTaken | None:
+def _fetch_own_snapshot(send: RequestSender, address: str) -> SnapshotTaken | None:
     """Fetch a node's own snapshot. Return None if the server at `address` is not a node."""
     snapshot = _fetch_snapshot(send, address)
     payload = snapshot.fact.payload if snapshot is not None else None

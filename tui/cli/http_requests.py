@@ -71,10 +71,10 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
         raise CommandError(str(error), EXIT_USAGE) from None
     interactive = timeout_s > SHORT_TIMEOUT_S and can_draw(sys.stderr)
     try:
-        with client, wait_notice(address) if interactive else nullcontext():
+        with client, notify_if_slow(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
-        raise command_error(address, error) from None
+        raise to_command_error(address, error) from None
 
 
 def send_request(
@@ -94,7 +94,7 @@ def send_request(
         return client.request(method, path, body, headers, accept=ok_statuses)
 
 
-def command_error(address: str, error: ClientError) -> CommandError:
+def to_command_error(address: str, error: ClientError) -> CommandError:
     """Convert a client error into a `CommandError` with a message and an exit status."""
     from cluster.client.errors import OutcomeUnknownError
     from cluster.client.protocol import GOSSIP_PORT, TransportError
@@ -205,17 +205,17 @@ def check_reachable(address: str) -> tuple[str, ...]:
     Returns the addresses of the reachable nodes for an external system, and an empty tuple for a
     masterless cluster.
     """
-    with wait_notice(address):
+    with notify_if_slow(address):
         if "://" not in address:
-            if not _is_node(send_request(address, "GET", "/healthz")[2]):
+            if not _is_masterless_response(send_request(address, "GET", "/healthz")[2]):
                 raise NotANodeError(address)
             send_request(address, "GET", "/snapshot")  # Fail early if the access token is rejected.
             return ()
-        view, _ = external_view(address, wait_if_transient=False)
+        view, _ = query_external_view(address, wait_if_transient=False)
     return tuple(node.window for node in view.nodes.values() if node.connected and node.window)
 
 
-def _is_node(body: bytes) -> bool:
+def _is_masterless_response(body: bytes) -> bool:
     """Return whether a `/healthz` response body came from a masterless node rather than from
     another server.
     """
@@ -228,7 +228,7 @@ def _is_node(body: bytes) -> bool:
 
 
 @contextmanager
-def wait_notice(address: str) -> Generator[Callable[[], None]]:
+def notify_if_slow(address: str) -> Generator[Callable[[], None]]:
     """Print a notice on standard error if the enclosed block waits more than a second for the
     cluster.
 
@@ -260,7 +260,7 @@ def wait_notice(address: str) -> Generator[Callable[[], None]]:
 def cluster_view(address: str) -> Any:
     """Fetch a snapshot from every node, and return the cluster view and the current time."""
     if "://" in address:
-        return external_view(address)
+        return query_external_view(address)
     from tui.cli.cluster_queries import fetch_cluster_view
 
     view, now = fetch_cluster_view(request_sender(address), address, CommandError, retry_request)
@@ -269,7 +269,7 @@ def cluster_view(address: str) -> Any:
     return view, now
 
 
-def external_view(address: str, *, wait_if_transient: bool = True) -> Any:
+def query_external_view(address: str, *, wait_if_transient: bool = True) -> Any:
     """Poll an external system, and return the cluster view and the time of the poll.
 
     If `wait_if_transient` is true, keep polling for a few seconds while a problem might be transient.
@@ -280,7 +280,7 @@ def external_view(address: str, *, wait_if_transient: bool = True) -> Any:
 
     try:
         quiet = nullcontext(lambda: None)
-        with wait_notice(address) if can_draw(sys.stderr) else quiet as on_response:
+        with notify_if_slow(address) if can_draw(sys.stderr) else quiet as on_response:
             result = run(
                 read_cluster(address, SETTLED_S if wait_if_transient else 0.0, on_response)
             )
@@ -321,7 +321,7 @@ async def watch_external(address: str, on_view: Any) -> int:
         raise CommandError(str(error), EXIT_USAGE) from None
 
 
-def cluster_records(address: str) -> Any:
+def query_failure_history(address: str) -> Any:
     """Fetch the incident history of every node, and return it with the current time."""
     from cluster.runtime.clock import now
     from tui.cli.cluster_queries import fetch_failure_history

@@ -60,7 +60,7 @@ def pages() -> dict[str, Path]:
     return {alias: files[name] for alias, name in ALIASES.items() if name in files} | files
 
 
-def unique_stems() -> dict[str, str]:
+def full_names_by_short_name() -> dict[str, str]:
     """Return a mapping from short names of manual pages to their full names. A short name is the
     part after the last slash. Short names that several pages share are omitted.
     """
@@ -69,7 +69,7 @@ def unique_stems() -> dict[str, str]:
     return {stem: name for name, stem in stems.items() if counts[stem] == 1}
 
 
-def linked_page(source: str, target: str) -> str | None:
+def resolve_page_link(source: str, target: str) -> str | None:
     """Resolve a Markdown link to the name of a manual page. `source` is the page that contains the
     link. Return None if `target` is not a manual page.
     """

@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import address, port, writable_file
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
-from tui.cli.output import say, stream
+from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import Parser, Run
-from tui.engines.registry import ENGINES, SecretFileOption, examples
+from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
 
 if TYPE_CHECKING:
     from tui.cli.plain_log import LogFile
@@ -34,7 +34,7 @@ MOTIONS: Final = ("full", "reduced")
 
 WHERE: Final = (
     "HTTP address of a node as HOST:PORT, a cluster name from config.toml, or the URL of an external "
-    f"system ({', '.join(examples())})"
+    f"system ({', '.join(example_addresses())})"
 )
 """Help for the address argument of the commands that also support external systems."""
 ADDRESS_HELP: Final = "HTTP address of any node as HOST:PORT, or a cluster name from config.toml"
@@ -55,7 +55,7 @@ def add_address(parser: Parser, *, json: bool = False, allow_external: bool = Fa
         parser.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
-def add_engine_files(parser: Parser) -> None:
+def add_credential_options(parser: Parser) -> None:
     """Add the options that specify credential files for external systems, such as Redis. Each file
     name is appended to the cluster address as a query parameter.
     """
@@ -69,7 +69,7 @@ def add_engine_files(parser: Parser) -> None:
         parser.add_argument(*names, dest=option.replace("-", "_"), metavar="FILE", help=text)
     run: Run = parser.get_default("run")
 
-    def with_files(args: argparse.Namespace) -> int:
+    def run_with_credentials(args: argparse.Namespace) -> int:
         from urllib.parse import quote
 
         for option, by in files.items():
@@ -79,20 +79,20 @@ def add_engine_files(parser: Parser) -> None:
             named = (args.address or "").partition("://")[0]
             file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
             if file is None:
-                examples = " and ".join(map(_example, by))
+                examples = " and ".join(map(_example_url, by))
                 raise CommandError(f"--{option} can be used only with {examples}", EXIT_USAGE)
             joint = "&" if "?" in args.address else "?"
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
         return run(args)
 
-    parser.set_defaults(run=with_files)
+    parser.set_defaults(run=run_with_credentials)
 
 
-def _example(scheme: str) -> str:
+def _example_url(scheme: str) -> str:
     return f"{scheme}://{ENGINES[scheme].where}"
 
 
-def add_appearance(parser: Parser) -> None:
+def add_appearance_options(parser: Parser) -> None:
     """Add `--theme`, `--glyphs` and `--reduced-motion` to a command that opens a dashboard."""
     parser.add_argument(
         "--theme",
@@ -123,13 +123,13 @@ def appearance_from_args(
     are imported during the wait for the terminal's response.
     """
     from tui.cli.settings import settings
-    from tui.terminal import has_unicode, is_light
+    from tui.terminal import is_light, supports_unicode
 
     chosen = settings().choices
     theme, glyphs = args.theme or chosen.get("theme"), args.glyphs or chosen.get("glyphs")
     motion = "reduced" if args.reduced_motion else chosen.get("motion")
     # Textual writes to standard error.
-    if query_terminal and glyphs is None and not has_unicode(sys.__stderr__):
+    if query_terminal and glyphs is None and not supports_unicode(sys.__stderr__):
         glyphs = "ascii"
     if query_terminal and theme is None and is_light(os.environ, lambda: import_module("tui.app")):
         theme = "light"
@@ -144,7 +144,7 @@ def appearance_from_args(
     )
 
 
-def add_log(parser: Parser) -> None:
+def add_log_option(parser: Parser) -> None:
     parser.add_argument(
         "--log", type=writable_file, metavar="FILE", help="Also write events to FILE, one per line"
     )
@@ -168,19 +168,19 @@ def print_and_log(
     pipe stops the command. If `ignore_closed_pipe` is true, a closed pipe is ignored.
     """
 
-    def both(line: str) -> None:
-        (say if ignore_closed_pipe else stream)(line)
+    def print_and_log_line(line: str) -> None:
+        (say if ignore_closed_pipe else print_streaming_line)(line)
         if log is not None:
             log.write(line)
 
-    return both
+    return print_and_log_line
 
 
 HERE: Final = "127.0.0.1"
 """Default listen address for `--serve`, reachable only from this machine."""
 
 
-def add_serve(parser: Parser) -> None:
+def add_serve_options(parser: Parser) -> None:
     parser.add_argument(
         "--serve",
         type=port,

@@ -9,16 +9,16 @@ from contextlib import contextmanager
 from typing import TextIO
 
 from tui.cli.errors import EXIT_OK
-from tui.terminal import strip_controls
+from tui.terminal import replace_control_chars
 
 
 def say(line: str) -> None:
     """Print a line, ignoring a closed pipe."""
     with ignore_broken_pipe():
-        stream(line)
+        print_streaming_line(line)
 
 
-def stream(line: str) -> None:
+def print_streaming_line(line: str) -> None:
     """Print a line of continuous output. A closed pipe raises `BrokenPipeError`, which stops the
     command.
     """
@@ -28,30 +28,30 @@ def stream(line: str) -> None:
 def warn(line: str) -> None:
     if line:
         with ignore_broken_pipe(sys.stderr):
-            print(strip_controls(line), file=sys.stderr, flush=True)
+            print(replace_control_chars(line), file=sys.stderr, flush=True)
 
 
 def show(lines: list[str] | str, *, streaming: bool = False) -> int:
     """Print lines of text or a JSON document, and return 0. A closed pipe stops the command only if
     `streaming` is true.
     """
-    text = lines if isinstance(lines, str) else strip_controls("\n".join(lines))
-    (stream if streaming else say)(text)
+    text = lines if isinstance(lines, str) else replace_control_chars("\n".join(lines))
+    (print_streaming_line if streaming else say)(text)
     return EXIT_OK
 
 
 @contextmanager
 def ignore_broken_pipe(stream: TextIO | None = None) -> Generator[None]:
-    """Ignore a closed pipe on `stream` (standard output by default), so that `| head` can't change
+    """Ignore a closed pipe on `print_streaming_line` (standard output by default), so that `| head` can't change
     the exit status.
     """
     try:
         yield
     except BrokenPipeError:
-        discard(stream or sys.stdout)
+        redirect_to_devnull(stream or sys.stdout)
 
 
-def discard(stream: TextIO) -> None:
+def redirect_to_devnull(stream: TextIO) -> None:
     """Redirect a stream to the null device, including the output that Python flushes at exit."""
     nowhere = os.open(os.devnull, os.O_WRONLY)
     os.dup2(nowhere, stream.fileno())

@@ -43,7 +43,7 @@ class Parser(OptionParser):
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
 
-    def _misspelt_option(self) -> str:
+    def _misspelled_option_hint(self) -> str:
         """Look for a misspelled option in the arguments. Return an error message for the first one,
         or an empty string if there is none.
         """
@@ -57,7 +57,7 @@ class Parser(OptionParser):
 
     def error(self, message: str) -> Never:
         # The value of a misspelt option is taken for a positional argument, which then fails.
-        message = self._misspelt_option() or message
+        message = self._misspelled_option_hint() or message
         warn(f"{self.prog}: {message} (see {self.prog} --help)")
         raise SystemExit(EXIT_USAGE)
 
@@ -78,7 +78,7 @@ class Parser(OptionParser):
         finally:
             self._mixes = False
         self._arguments = tuple(unknown)
-        if message := self._misspelt_option():
+        if message := self._misspelled_option_hint():
             self.error(message)
         return parsed, [argument.removeprefix(FREE) for argument in unknown]
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from cluster.runtime.node_log import LineFile
+from cluster.runtime.node_log import BoundedLogFile
 from tui.cli.text.layout import clock
 from tui.cli.text.status import NUMBERS
 from tui.sources.live import now_us
 from tui.status.health.verdict import verdict
-from tui.view.format import source_label
+from tui.view.format import log_source_label
 from tui.view.model import ClusterView, EventLine
 
 NUMBERS_PERIOD_US = 5_000_000
@@ -31,11 +31,11 @@ class PlainLog:
         self._verdict = ""
         self._verdict_at = 0
 
-    def show(self, view: ClusterView, now: int) -> None:
+    def print_new_events(self, view: ClusterView, now: int) -> None:
         """Print the events that are new since the previous call, and the verdict if it has changed."""
         for event in view.events:
             if event not in self._shown:
-                self._say(f"{clock(event.at)}  {source_label(event.node)}  {event.text}")
+                self._say(f"{clock(event.at)}  {log_source_label(event.node)}  {event.text}")
         self._shown = frozenset(view.events)
         text = verdict(view, now).whole
         template = NUMBERS.sub("N", text)
@@ -56,11 +56,11 @@ class LogFile:
 
     def __init__(self, file: str) -> None:
         """Open the log file. Raises `OSError` if it isn't writable."""
-        self.write = LineFile(file).write
+        self.write = BoundedLogFile(file).write
         self._lines = PlainLog(self.write)
         self._last = 0
 
     def observe(self, view: ClusterView) -> None:
         if now_us() - self._last >= PERIOD_S * 1e6:
             self._last = now_us()
-            self._lines.show(view, max(self._last, view.at))
+            self._lines.print_new_events(view, max(self._last, view.at))

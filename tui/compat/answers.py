@@ -12,20 +12,20 @@ from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.compat.clauses import NONE, as_clauses
-from tui.status.health.checks import check_failing_operations, disks_refuse, lost_disks
-from tui.status.health.incidents import accusations, audit_was_early
-from tui.status.health.masters import replica_layout_statement
+from tui.status.health.checks import check_failing_operations, disks_reject_phrase, lost_disks
+from tui.status.health.incidents import accusations, audit_preceded_recovery
+from tui.status.health.masters import describe_replica_layout
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import (
     NodeState,
-    Shortfall,
+    ReplicaShortfall,
     common_ring,
     node_states,
     refuses_writes,
     serves,
-    shortfall,
     without_replica,
+    worst_replica_shortfall,
 )
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.system import engine_info
@@ -73,7 +73,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         ((name, state),) = away.items()
         return _one_away(view, name, state)
     if all(state.word == "refusing" for state in away.values()):
-        return StatusLine(f"Yes, but {disks_refuse([*away])} writes.", "warn")
+        return StatusLine(f"Yes, but {disks_reject_phrase([*away])} writes.", "warn")
     new = [name for name, state in away.items() if state.word in ("joining", "starting")]
     if len(new) == len(away):
         verb = "is" if len(new) == 1 else "are"
@@ -144,7 +144,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
                 f"No, {name} is paused; {unnoticed}.", "warn", f"No, {name} is paused"
             )
         case "refusing":
-            return StatusLine(f"Yes, but {disks_refuse([name])} writes.", "warn")
+            return StatusLine(f"Yes, but {disks_reject_phrase([name])} writes.", "warn")
         case "joining" | "starting":
             return StatusLine(f"Almost: {name} is joining.", "plain")
         case "silent" if view.nodes[name].unresponsive:
@@ -169,7 +169,7 @@ def data_safe(view: ClusterView, now: int) -> StatusLine:
         return StatusLine("Not known yet.", "plain")
     if architecture_of(view) != "masterless":
         return _with_master(view, now)
-    lacking = shortfall(view.nodes, judged, now)
+    lacking = worst_replica_shortfall(view.nodes, judged, now)
     refusing = [node.name for node in view.nodes.values() if refuses_writes(node, now)]
     if refusing and (lacking is None or lacking.have > 1):
         one = len(refusing) == 1
@@ -184,7 +184,7 @@ def data_safe(view: ClusterView, now: int) -> StatusLine:
 
 
 def _short_of_copies(
-    view: ClusterView, judged: Agreement, ring: RingTable, lacking: Shortfall
+    view: ClusterView, judged: Agreement, ring: RingTable, lacking: ReplicaShortfall
 ) -> StatusLine:
     count, have, wanted = lacking
     where = " on one side" if judged.network_groups else ""
@@ -213,7 +213,7 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     load = view.load
     if load is not None and load.unreadable > 0:
         what = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
-        if not audit_was_early(view):
+        if not audit_preceded_recovery(view):
             return StatusLine(f"No: {what} are lost.", "bad")
         return StatusLine(f"Not known: {what} could not be read yet.", "warn")
     if names := lost_disks(view, now):
@@ -287,5 +287,5 @@ def _with_master(view: ClusterView, now: int) -> StatusLine:
     if len(both) > 1 and architecture_of(view) == "failover":
         text = f"At risk: {joined(both)} both accept writes, and one of them will lose its own."
         return StatusLine(text, "bad", "At risk: one of two masters will lose its writes")
-    clause = as_clauses(replica_layout_statement(view, now, agreement(view, now))) or NONE
+    clause = as_clauses(describe_replica_layout(view, now, agreement(view, now))) or NONE
     return StatusLine(clause.text, "plain", clause.short)

@@ -10,14 +10,14 @@ from msgspec import Struct
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.details.next_steps import reason_text
+from tui.status.details.next_steps import full_finding_text
 from tui.status.health.checks import check_failing_operations, check_key_availability
 from tui.status.health.refusals import add_refusals
 from tui.status.health.secrets import find_secret_mismatch, lone_node_secret_mismatch
 from tui.status.health.statements import long_text, present, short_text, statement
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX
 from tui.status.state.agreement import Agreement, agreement
-from tui.status.text.finding_text import describe_within
+from tui.status.text.finding_text import describe_within_width
 from tui.view.format import Tone, duration
 from tui.view.model import ClusterView
 
@@ -40,7 +40,7 @@ def alarms(
     current: Callable[[ClusterView, int], tuple[Finding, ...]],
 ) -> Callable[[ClusterView, int], tuple[Alarm, ...]]:
     def as_alarm(view: ClusterView, finding: Finding) -> Alarm:
-        alarm = Alarm(finding.code, reason_text(view, finding), finding.nodes)
+        alarm = Alarm(finding.code, full_finding_text(view, finding), finding.nodes)
         vars(alarm)["finding"] = finding
         return alarm
 
@@ -120,6 +120,6 @@ def secrets_clause(view: ClusterView, judged: Agreement, now: int) -> Clause | N
 
 def trouble_clause(view: ClusterView, now: int, trouble: Finding) -> Clause:
     age = duration(now - trouble.since) if 0 < trouble.since < now - 1_000_000 else ""
-    text, _ = describe_within(trouble, TEXT_MAX - 1, view.nodes, age)
-    short, _ = describe_within(trouble, SHORT_MAX, view.nodes, brief=True)
+    text, _ = describe_within_width(trouble, TEXT_MAX - 1, view.nodes, age)
+    short, _ = describe_within_width(trouble, SHORT_MAX, view.nodes, brief=True)
     return Clause(f"{text}.", short)

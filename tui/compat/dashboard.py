@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from cluster.compat.aliases import deprecated
 from tui.dashboard.command_line import CommandLine
-from tui.dashboard.pointer import Pointer
+from tui.dashboard.pointer import LinkNavigator
 
 MOVED: Final = {
     "state": "selection appearance say=show_notice",
@@ -69,9 +69,9 @@ def with_moved_members(app_class: type) -> type:
     return app_class
 
 
-def pointer_for_app(self: Pointer, app: Any = None, *, driven: Any = None) -> None:
+def pointer_for_app(self: LinkNavigator, app: Any = None, *, driven: Any = None) -> None:
     app = app or driven
-    Pointer.__init__(self, app.state, app.feed, app.keys, app.compare, app.do)
+    LinkNavigator.__init__(self, app.state, app.feed, app.keys, app.compare, app.do)
 
 
 def command_line_for_app(self: CommandLine, app: Any = None, *, driven: Any = None) -> None:

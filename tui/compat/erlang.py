@@ -4,14 +4,12 @@ from __future__ import annotations
 
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.handshake import (
-    epmd_timeout,
+    epmd_timeout_error,
+    fetch_epmd_names,
     parse_names_response,
-    registrations_at,
 )
 from tui.engines.erlang.dist.terms import Atom, Term
-from tui.engines.erlang.dist.transport import (
-    parse_nodes,
-)
+from tui.engines.erlang.dist.transport import parse_node_ports
 from tui.engines.erlang.rpc.calls import HORDE_NAMES, RemoteCall
 
 
@@ -19,7 +17,7 @@ def read_node_names(rest: str) -> list[NodeId]:
     """Parse a comma-separated list of node names, without duplicates. Raises ValueError if a name
     is invalid.
     """
-    return list(parse_nodes(rest))
+    return list(parse_node_ports(rest))
 
 
 def horde_names(registry: Atom) -> RemoteCall:
@@ -29,12 +27,12 @@ def horde_names(registry: Atom) -> RemoteCall:
 
 async def names_at(host: str, epmd: int) -> frozenset[str]:
     """Return the nodes that are registered on a host, or an empty set if no port mapper responds."""
-    return parse_names_response(await registrations_at(host, epmd), host)
+    return parse_names_response(await fetch_epmd_names(host, epmd), host)
 
 
 def epmd_timeout_message(node: str, epmd: int) -> str:
     """Return the error message for a port mapper (epmd) that doesn't respond."""
-    return epmd_timeout(node, epmd).detail
+    return epmd_timeout_error(node, epmd).detail
 
 
 def queue_of(process: Term) -> RemoteCall:

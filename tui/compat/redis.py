@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from cluster.values.members import Address
 from tui.engines.redis.failures import classify_error
-from tui.engines.redis.health.queries import down_node_clauses
+from tui.engines.redis.health.queries import describe_down_nodes
 from tui.engines.redis.slots import (
     PollResult,
 )
@@ -19,4 +19,4 @@ def connection_error_message(address: Address, error: Exception, *, tls: bool, m
 
 def fallen_text(case: PollResult, ids: Iterable[str]) -> str:
     """Describe nodes that are down, such as "r1 and r2 are dead, r3 is paused or hung"."""
-    return ", ".join(down_node_clauses(case, ids))
+    return ", ".join(describe_down_nodes(case, ids))

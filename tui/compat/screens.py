@@ -16,16 +16,11 @@ from tui.draw.frame import Frame, ink_at, ink_index
 from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.keys import Key, footer_label
-from tui.scene import Scene, clock, hue
-from tui.screens.panels.parts import TONE_ROLE, filtered_lines, jump_to, matches_filter
+from tui.scene import Scene, clock, node_colour_index
+from tui.screens.panels.parts import TONE_ROLE, filtered_lines, link_for_event_line, matches_filter
 from tui.status.state.coverage import common_ring
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.format import (
-    cut_name,
-    joined,
-    short_names,
-    source_label,
-)
+from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
 from tui.view.series import Series, bucketed, per_second
 from tui.view.text_width import text_width
@@ -79,9 +74,9 @@ def word(key: Key, scene: Scene) -> str:
 
 def get_ahead(screen: str, scene: Scene, width: int, height: int) -> None:
     if screen == "plots":
-        from tui.screens.metrics.screen import ahead
+        from tui.screens.metrics.screen import prerender_charts
 
-        ahead(scene, width, height)
+        prerender_charts(scene, width, height)
 
 
 def kept_names(scene: Scene, names: Iterable[str]) -> list[str]:
@@ -127,7 +122,7 @@ def paint_events(
 ) -> None:
     past = (event for event in scene.view.events if event.at <= scene.now)
     lines = filtered_lines(scene, past)[-rows:] if rows > 0 else []
-    name_width = min(8, max((len(source_label(line.node)) for line in lines), default=0))
+    name_width = min(8, max((len(log_source_label(line.node)) for line in lines), default=0))
     for row, line in enumerate(lines):
         room = beside[1] if row < beside[0] else width
         paint_event(frame, scene, (x, y + row), room, line, name_width, brief=brief)
@@ -177,7 +172,7 @@ Owners = tuple[NodeId, ...]
 
 def name_role(scene: Scene, name: NodeId) -> str:
     """Return the colour role of a node's name. Sources that aren't nodes are muted."""
-    return "muted" if name in (LAB, OBSERVER) else f"owner{hue(scene.view, name)}"
+    return "muted" if name in (LAB, OBSERVER) else f"owner{node_colour_index(scene.view, name)}"
 
 
 def highlight_row(frame: Frame, y: int) -> None:
@@ -211,12 +206,12 @@ def paint_event(
         frame.text(x - 2, y, SETS[scene.glyphs].here, "notice", bold=True)
     when = clock(scene, line.at, 3)
     end = frame.text(x, y, when[3:] if brief else when, "faint")
-    frame.hit(x, y, end - x, 1, jump_to(scene, line))
+    frame.hit(x, y, end - x, 1, link_for_event_line(scene, line))
     end += 2
-    label = source_label(line.node)
+    label = log_source_label(line.node)
     if text_width(label) > name_width:
-        label = short_names(scene.view.nodes, name_width).get(label, label)
-    frame.text(end, y, cut_name(label, name_width), name_role(scene, line.node), bold=True)
+        label = abbreviate_names(scene.view.nodes, name_width).get(label, label)
+    frame.text(end, y, abbreviate_name(label, name_width), name_role(scene, line.node), bold=True)
     end += name_width + 2
     frame.text(end, y, fit(line.text, x + width - end), TONE_ROLE[line.tone])
 

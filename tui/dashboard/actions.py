@@ -111,7 +111,7 @@ class FaultQueue:
             self._show_notice(CANCELLED)
         return True
 
-    def _ready_injector(self) -> FaultInjector | None:
+    def _available_injector(self) -> FaultInjector | None:
         """Return the fault injector. If faults can't be injected now, show the user the reason and
         return None.
         """
@@ -129,7 +129,7 @@ class FaultQueue:
         """Inject a fault into `nodes`. `amount` is the percentage for `lose` or the delay for
         `slow`.
         """
-        injector = self._ready_injector()
+        injector = self._available_injector()
         if injector is None:
             return
         if order == "undo":
@@ -139,7 +139,7 @@ class FaultQueue:
         has_amount = fault.takes in ("share", "node and time")
         if has_amount:
             nodes = (*nodes, NodeId(str(amount)))
-        if self._needs_confirmation and not (fault.on_links or order == "heal"):
+        if self._needs_confirmation and not (fault.affects_network or order == "heal"):
             self._show_notice(NO_PROCESS)
         elif self._needs_confirmation and has_amount:
             self._show_notice(ONLY_CUTS)
@@ -166,7 +166,7 @@ class FaultQueue:
 
     def _start(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
         self._show_notice(notice)
-        self._track_task(asyncio.create_task(self._perform(notice, action)))
+        self._track_task(asyncio.create_task(self._run_injection(notice, action)))
 
     @property
     def exit_notice(self) -> str:
@@ -175,7 +175,7 @@ class FaultQueue:
             return STOPPING
         return "Healing the links that this dashboard cut…" if self._has_injected else DISCONNECTING
 
-    async def _perform(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+    async def _run_injection(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
         self._has_injected = True
         async with self._lock:
             self._show_notice(notice)
@@ -184,7 +184,7 @@ class FaultQueue:
             except LabError as error:
                 self._show_notice(str(error))
 
-    async def inject_for_viewer(self, inject: Callable[[FaultInjector], Awaitable[str]]) -> str:
+    async def inject_from_browser(self, inject: Callable[[FaultInjector], Awaitable[str]]) -> str:
         """Inject a fault that a user requested from the browser. The request shares a queue with
         faults from the terminal. Raises LabError if it fails.
         """
@@ -213,7 +213,7 @@ class FaultQueue:
         task.add_done_callback(self._tasks.discard)
 
 
-def fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> FaultQueue:
+def create_fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> FaultQueue:
     """Return a queue that reports to a dashboard. If the user has rewound the display, the result of
     a fault also explains how to return to the live view.
     """

@@ -21,13 +21,9 @@ from textual.binding import Binding, BindingType
 from textual.events import Key, Paste
 from textual.screen import Screen
 
-from tui.dashboard.actions import (
-    DISCONNECTING,
-    FaultInjector,
-    fault_queue,
-)
+from tui.dashboard.actions import DISCONNECTING, FaultInjector, create_fault_queue
 from tui.dashboard.command_line import CommandLine
-from tui.dashboard.compare_player import ComparePlayer
+from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import (
     FactFeed,
     FactSink,
@@ -35,23 +31,19 @@ from tui.dashboard.feed import (
     FinalState,
     Now,
     SimulationClock,
-    live_clock,
+    live_time_us,
 )
 from tui.dashboard.frame_widget import Backdrop, FrameView
 from tui.dashboard.key_controls import KeyControls
 from tui.dashboard.options import DEFAULT_OPTIONS, DashboardOptions, startup_progress
 from tui.dashboard.pacing import TICK_US, FramePacer, precompute_charts, schedule_tick
-from tui.dashboard.pointer import Pointer
+from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import Saver
 from tui.dashboard.selection import Selection
 from tui.dashboard.shortcuts import Shortcuts
 from tui.dashboard.state import DashboardState
 from tui.draw.frame import Frame
-from tui.draw.themes import (
-    AppearanceOptions,
-    changed_appearance,
-    initial_appearance,
-)
+from tui.draw.themes import AppearanceOptions, apply_appearance_options, initial_appearance
 from tui.keys import BOUND, KEYS, PROGRAM, resolve_action
 from tui.line_editor import ENTERS
 from tui.names import Action
@@ -86,7 +78,7 @@ class MasterlessApp(App[int]):
         begin: Begin,
         options: DashboardOptions = DEFAULT_OPTIONS,
         *,
-        now: Now = live_clock,
+        now: Now = live_time_us,
         clockwork: SimulationClock | None = None,
         environ: Mapping[str, str] = os.environ,
         timeline: FactTimeline | None = None,
@@ -101,9 +93,9 @@ class MasterlessApp(App[int]):
         self.state = state = DashboardState(Selection(screen=options.screen), appearance)
         self.feed = feed = FactFeed(now, clockwork, timeline)
         self.keys = keys = KeyControls(state, feed, options)
-        self.faults = faults = fault_queue(state, feed, confirm=options.inspected_cluster)
-        self.compare = ComparePlayer(state.request_repaint, state.show_notice)
-        self.pointer = Pointer(state, feed, keys, self.compare, self.do)
+        self.faults = faults = create_fault_queue(state, feed, confirm=options.inspected_cluster)
+        self.compare = CompareController(state.request_repaint, state.show_notice)
+        self.pointer = LinkNavigator(state, feed, keys, self.compare, self.do)
         self.command_line = CommandLine(state, feed, keys, faults, self)
         self._widget = FrameView(appearance)
         self._saver = Saver(state.show_notice)
@@ -128,7 +120,7 @@ class MasterlessApp(App[int]):
         """Start the refresh timer. The event source starts after the first frame has been drawn."""
 
         def start_source() -> None:
-            self._source = asyncio.create_task(self._run_source(), name="facts")
+            self._source = asyncio.create_task(self._run_fact_source(), name="facts")
 
         schedule_tick(self._run_tick, asyncio.get_running_loop().time())
         self.call_after_refresh(start_source)
@@ -143,7 +135,7 @@ class MasterlessApp(App[int]):
         else:
             schedule_tick(self._run_tick, due)
 
-    async def _run_source(self) -> None:
+    async def _run_fact_source(self) -> None:
         try:
             source, self.faults.injector = await self._begin(self.feed.facts.append)
             if self.options.greeting:
@@ -168,17 +160,17 @@ class MasterlessApp(App[int]):
         elif self.state.selection.screen == "plots" and wait_us <= TICK_US:
             precompute_charts(self.scene(self.feed.live_time() + wait_us), *self._widget.size)
         else:
-            self._pacer.preload_painters()
+            self._pacer.preload_screen_modules()
 
     def paint(self, now: int) -> None:
         """Paint and display the frame for the time `now`."""
         width, height = self._widget.size
-        self._pacer.record_frame()
+        self._pacer.mark_frame_painted()
         if width and height:
             self.frames += 1
-            self.keys.keep_stories(now)
+            self.keys.save_message_traces(now)
             scene = self.scene(now)
-            self.keys.inspector.follow(scene, tab_open=self.state.selection.screen == "key")
+            self.keys.inspector.update_polling(scene, tab_open=self.state.selection.screen == "key")
             if scene.inspection is not self.keys.inspector.seen:
                 scene = replace(scene, inspection=self.keys.inspector.seen)
             self._widget.show(self.pointer.paint(self.frame(scene, width, height), scene))
@@ -205,7 +197,7 @@ class MasterlessApp(App[int]):
             notice=self.state.notice,
             motion=appearance.motion,
             glyphs=appearance.glyphs,
-            colour=appearance.depth != "none",
+            colour=appearance.colour_depth != "none",
             zone_us=self.state.zone_us,
             source=self.options.title,
             simulated=self.feed.simulation.state() if self.feed.simulation is not None else None,
@@ -243,9 +235,11 @@ class MasterlessApp(App[int]):
         if self.state.selection.help:
             paint_help(frame, scene, screen)
         elif scene.term:
-            from tui.screens.sheets.term_sheet import paint_term  # Not needed for the first frame.
+            from tui.screens.sheets.term_sheet import (
+                paint_glossary_popup,  # Not needed for the first frame.
+            )
 
-            paint_term(frame, scene)
+            paint_glossary_popup(frame, scene)
         return frame
 
     def action_do(self, action: Action) -> None:
@@ -275,7 +269,9 @@ class MasterlessApp(App[int]):
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:  # noqa: ARG002
         """Disable the shortcuts while a prompt is open."""
         return not (
-            self.keys.inspector.typing or self.command_line.line or self.faults.awaits_confirmation
+            self.keys.inspector.is_prompt_open
+            or self.command_line.line
+            or self.faults.awaits_confirmation
         )
 
     def on_key(self, event: Key) -> None:
@@ -288,13 +284,13 @@ class MasterlessApp(App[int]):
             self.command_line.key(event.key, event.character)
             self.state.dirty = True
             return
-        if self.keys.inspector.typing:
+        if self.keys.inspector.is_prompt_open:
             if event.key == "ctrl+c":
                 self.leave()
             entered = self.keys.inspector.seen.typing if event.key in ENTERS else ""
             self.keys.inspector.handle_key(event.key, event.character)
             if entered:
-                self.keys.follow_key(entered)
+                self.keys.track_key(entered)
         elif event.key in BOUND:
             # The key arrived before the preceding Enter closed the prompt, so its binding was skipped.
             self.action_do(BOUND[event.key])
@@ -305,7 +301,7 @@ class MasterlessApp(App[int]):
         self.state.dirty = True
 
     def change_appearance(self, options: AppearanceOptions) -> None:
-        self.state.appearance = changed_appearance(self.state.appearance, options)
+        self.state.appearance = apply_appearance_options(self.state.appearance, options)
         self._widget.set_appearance(self.state.appearance)
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
@@ -319,7 +315,7 @@ class MasterlessApp(App[int]):
     def _mouse_enabled(self) -> bool:
         """Return whether the mouse is enabled. It is disabled in a prompt and during shutdown."""
         self.state.dirty = True
-        typing = self.command_line.line is not None or self.keys.inspector.typing
+        typing = self.command_line.line is not None or self.keys.inspector.is_prompt_open
         return not (typing or self.state.closing or self.faults.handle_confirmation(""))
 
     def on_frame_view_resized(self) -> None:
@@ -344,9 +340,9 @@ class MasterlessApp(App[int]):
         self.state.show_notice(self.faults.exit_notice if owns_faults else DISCONNECTING)
         self.state.closing = True
         self._final_state = FinalState(*self.feed.displayed_moment())
-        self._leaving = asyncio.create_task(self._leave(), name="leave")
+        self._leaving = asyncio.create_task(self._stop_and_exit(), name="leave")
 
-    async def _leave(self) -> None:
+    async def _stop_and_exit(self) -> None:
         if self._source is not None:
             self._source.cancel()
         await self._saver.finish()

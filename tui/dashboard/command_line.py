@@ -35,7 +35,7 @@ from tui.draw.themes import AppearanceOptions
 from tui.keys import BY_ACTION
 from tui.line_editor import LINE_MAX, LineEditor, TypedLine
 from tui.names import Action
-from tui.view.key_operation import shorten
+from tui.view.key_operation import truncate_label
 
 TOO_LONG: Final = f"Nothing was sent, because the input exceeded {LINE_MAX} characters."
 EMPTY_KEY: Final = "Nothing was written, because the key is empty."
@@ -64,7 +64,7 @@ class CommandLine:
     ) -> None:
         self._state, self._feed, self._keys, self._faults = state, feed, keys, faults
         self._host = host
-        self._editor = LineEditor(self._complete)
+        self._editor = LineEditor(self._completions)
         self._mark_time: int | None = None
         """The time at which `m` was pressed, while the user types the mark's label."""
         self._last_notice = ""
@@ -80,7 +80,7 @@ class CommandLine:
     def line(self) -> TypedLine | None:
         line = self._editor.line
         if self._prompt.line is not None:
-            key = shorten(self._write_key)
+            key = truncate_label(self._write_key)
             prompt = f"Value of {key}: " if key else "Key to write: "
             hint = f"enter {'writes' if key else 'asks for the value'}, esc cancels"
             line = replace(self._prompt.line, prompt=prompt, hint=hint)
@@ -112,25 +112,25 @@ class CommandLine:
             self._editor.open("/", self._state.selection.filter)
 
     def key(self, key: str, character: str | None) -> None:
-        self._note_overflow(character or "")
+        self._flag_if_too_long(character or "")
         if self._prompt.line is not None:
             if (answer := self._prompt.key(key, character)) is not None:
-                self._answer_prompt(answer.text)
+                self._submit_prompt(answer.text)
         else:
             self._edit_command(key, character)
         if self.line is None or len(self.line.text) < LINE_MAX:
             self._truncated = False
 
-    def _note_overflow(self, text: str) -> None:
+    def _flag_if_too_long(self, text: str) -> None:
         if (line := self.line) is not None:
             self._truncated |= len(line.text) + sum(map(str.isprintable, text)) > LINE_MAX
 
-    def _answer_prompt(self, text: str) -> None:
+    def _submit_prompt(self, text: str) -> None:
         key, self._write_key = self._write_key, ""
         if self._truncated:
             self._state.show_notice(TOO_LONG)
         elif key and text:
-            self._keys.submit("put", key, text)
+            self._keys.submit_operation("put", key, text)
         elif key or not text.strip():
             self._state.show_notice(EMPTY_VALUE if key else EMPTY_KEY)
         else:
@@ -148,7 +148,7 @@ class CommandLine:
             self._set_filter("")
 
     def paste(self, text: str) -> None:
-        self._note_overflow(text)
+        self._flag_if_too_long(text)
         self._editor.paste(text)
         self._prompt.paste(text)
 
@@ -169,7 +169,7 @@ class CommandLine:
             self._state.show_notice(str(error))
         self._last_notice = self._state.notice
 
-    def _complete(self, line: str) -> tuple[str, ...]:
+    def _completions(self, line: str) -> tuple[str, ...]:
         own = self._faults.injector is not None
         return completions(line, self._feed.displayed_moment()[0], can_inject_faults=own)
 
@@ -191,11 +191,11 @@ class CommandLine:
                     self._state.selection, screen="rooms", room=room, help=False
                 )
             case ShowKey() | PutKey() | GetKey():
-                self._use_key(command)
+                self._run_key_command(command)
             case ExplainTerm(word):
                 self._state.selection = replace(self._state.selection, term=word, help=False)
             case SeekTo(second):
-                self._seek(second)
+                self._seek_to_time_of_day(second)
             case SetSpeed(times):
                 self._state.show_notice(self._set_speed(times))
             case SetFilter(text):
@@ -210,16 +210,16 @@ class CommandLine:
             case AppearanceOptions():
                 self._host.change_appearance(command)
 
-    def _use_key(self, command: ShowKey | PutKey | GetKey) -> None:
+    def _run_key_command(self, command: ShowKey | PutKey | GetKey) -> None:
         if isinstance(command, PutKey):
-            self._keys.submit("put", command.key, command.value)
+            self._keys.submit_operation("put", command.key, command.value)
         elif isinstance(command, GetKey):
-            self._keys.submit("get", command.key)
+            self._keys.submit_operation("get", command.key)
         else:
             self._state.selection = open_screen(self._state.selection, "key")
-            self._keys.follow_key(command.key)
+            self._keys.track_key(command.key)
 
-    def _seek(self, second: float) -> None:
+    def _seek_to_time_of_day(self, second: float) -> None:
         now = self._feed.live_time()
         if notice := self._feed.playback.seek(moment_before(second, now, self._state.zone_us), now):
             self._state.show_notice(notice)

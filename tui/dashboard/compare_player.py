@@ -26,7 +26,7 @@ from tui.scene import CompareState
 
 SEED: Final = 1
 """The seed of the first run, which gives the same table as `masterless compare`."""
-ROWS: Final = "cluster.experiments.compare.simulated:play"
+ROWS: Final = "cluster.experiments.compare.simulated:simulate_and_evaluate"
 NO_FAULTS_HERE: Final = "This tab runs simulations. Press 1 for the live cluster."
 NICE: Final = 10
 """The nice value of the worker process."""
@@ -36,7 +36,7 @@ class CompareError(Exception):
     """Raised when an architecture comparison fails before its fault schedule has finished."""
 
 
-class ComparePlayer:
+class CompareController:
     """Owns the state of the Compare tab, and calls `changed` after each change."""
 
     def __init__(self, on_change: Callable[[], None], show_notice: Callable[[str], None]) -> None:
@@ -45,7 +45,7 @@ class ComparePlayer:
         self._show_notice = show_notice
         self._task: asyncio.Task[None] | None = None
 
-    def choose(self, name: str) -> bool:
+    def select_schedule(self, name: str) -> bool:
         """Select the fault schedule for the comparison. Return False if no schedule has this name."""
         schedule = next((known for known in SCHEDULES if known == name), None)
         if schedule is not None:
@@ -55,7 +55,7 @@ class ComparePlayer:
     def press(self, action: Action) -> bool:
         """Handle a shortcut on the Compare tab. Return False if the tab doesn't use it."""
         if action in ("next_node", "previous_node"):
-            self.state = select_adjacent(self.state, 1 if action == "next_node" else -1)
+            self.state = select_adjacent_schedule(self.state, 1 if action == "next_node" else -1)
         elif action == "run":
             self._run()
         elif BY_ACTION[action].fault:
@@ -88,7 +88,7 @@ class ComparePlayer:
             self._changed()
 
     def _on_result(self, comparison: Comparison) -> None:
-        self.state = with_rows(self.state, comparison)
+        self.state = with_comparison(self.state, comparison)
         self._changed()
 
     async def stop(self) -> None:
@@ -107,7 +107,7 @@ async def run_comparison(
     `on_progress` receives the partial result before the first architecture and after each one. Cancelling
     the task stops the worker.
     """
-    make_order, gather = await asyncio.to_thread(_import_comparison)
+    make_order, gather = await asyncio.to_thread(_import_comparison_module)
     rows: list[ArchitectureResult] = []
     on_progress(gather(schedule, seed, 0, rows))
     worker = WorkerProcess(ROWS, ArchitectureResult, nice=NICE, quiet=True)
@@ -123,7 +123,7 @@ async def run_comparison(
     return gather(schedule, seed, 0, rows)
 
 
-def _import_comparison():
+def _import_comparison_module():
     from cluster.experiments.compare.simulated import ComparisonJob, build_comparison
 
     return ComparisonJob, build_comparison
@@ -132,7 +132,7 @@ def _import_comparison():
 # --- State transitions ----------------------------------------------------------------------------
 
 
-def select_adjacent(state: CompareState, step: int) -> CompareState:
+def select_adjacent_schedule(state: CompareState, step: int) -> CompareState:
     index = (SCHEDULES.index(state.chosen) + step) % len(SCHEDULES)
     return replace(state, chosen=SCHEDULES[index])
 
@@ -155,7 +155,7 @@ def mark_started(state: CompareState) -> CompareState:
     return replace(state, playing=state.chosen, found=results, error="")
 
 
-def with_rows(state: CompareState, comparison: Comparison) -> CompareState:
+def with_comparison(state: CompareState, comparison: Comparison) -> CompareState:
     """Return a copy of the Compare tab's state that includes `comparison`, the results so far for
     one fault schedule.
     """

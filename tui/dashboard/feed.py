@@ -20,7 +20,7 @@ Now = Callable[[ClusterView], int]
 """Returns the time to display for a view, in microseconds."""
 
 
-def live_clock(view: ClusterView) -> int:
+def live_time_us(view: ClusterView) -> int:
     """Return the current time for a live dashboard. This is the wall-clock time, unless the latest
     event has a later timestamp.
     """
@@ -104,7 +104,7 @@ class FactFeed:
         """Return the view that is shown, and its time."""
         return self.playback.moment(self.view, self.live_time())
 
-    def fold_until(self, deadline_us: int) -> None:
+    def apply_facts_until(self, deadline_us: int) -> None:
         """Apply queued facts to the live view until the queue is empty or the deadline passes."""
         while self.facts and clock.now() < deadline_us:
             batch = [self.facts.popleft() for _ in range(min(len(self.facts), FACTS_AT_ONCE))]

@@ -28,10 +28,10 @@ from textual.screen import Screen
 from textual.strip import Strip
 from textual.widget import Widget
 
-from tui.draw.frame import Cells, Frame, Hit
+from tui.draw.frame import Cells, ClickRegion, Frame
 from tui.draw.themes import Appearance, Theme
 from tui.glyphs import ascii_only
-from tui.view.text_width import by_column, is_narrow
+from tui.view.text_width import is_narrow, one_char_per_cell
 
 RESET: Final = "\x1b[0m"
 
@@ -69,7 +69,7 @@ class Row(Strip):
         return self._render_row()
 
 
-class _Changes(CompositorUpdate):
+class _LazyScreenUpdate(CompositorUpdate):
     """A screen update that builds its escape sequences lazily, only if the app actually writes it
     to the terminal.
     """
@@ -93,7 +93,7 @@ class FrameView(Widget):
     class Chosen(Message):
         """A message that reports a mouse click on a clickable region of the frame."""
 
-        def __init__(self, hit: Hit, x: int) -> None:
+        def __init__(self, hit: ClickRegion, x: int) -> None:
             super().__init__()
             self.hit = hit
             self.x = x
@@ -101,7 +101,7 @@ class FrameView(Widget):
     class Turned(Message):
         """The user turned the mouse wheel. `step` is 1 for down and -1 for up."""
 
-        def __init__(self, hit: Hit | None, step: int) -> None:
+        def __init__(self, hit: ClickRegion | None, step: int) -> None:
             super().__init__()
             self.hit = hit
             self.step = step
@@ -159,7 +159,7 @@ class FrameView(Widget):
             return
         app, screen = self.app, self.screen
         if screen is app.screen and self.outer_size == (self._frame.width, self._frame.height):
-            app._display(screen, _Changes(self.render_changes))
+            app._display(screen, _LazyScreenUpdate(self.render_changes))
         else:
             self._repaint()
 
@@ -188,7 +188,7 @@ class FrameView(Widget):
     def _render_row(self, y: int) -> str:
         codes, last = self._codes, -1
         parts: list[str] = []
-        for char, ink in zip(self._cells(y), self._frame.inks[y], strict=True):
+        for char, ink in zip(self._row_cells(y), self._frame.inks[y], strict=True):
             if ink != last:
                 last = ink
                 parts.append(codes[ink])
@@ -204,7 +204,7 @@ class FrameView(Widget):
         for y, columns in changed.items():
             chars, inks = "".join(frame.chars[y]), frame.inks[y]
             if self._is_ascii:
-                chars = ascii_only(by_column(frame.row(y)))
+                chars = ascii_only(one_char_per_cell(frame.row(y)))
             elif len(chars) != frame.width or not is_narrow(chars):
                 # A change to one half of a wide character also changes the other half.
                 parts += f"\x1b[{y + 1}H", self._render_row(y)
@@ -223,9 +223,9 @@ class FrameView(Widget):
 
     # --- Styled segments ---------------------------------------------------------------------------
 
-    def _cells(self, y: int) -> Sequence[str]:
+    def _row_cells(self, y: int) -> Sequence[str]:
         cells = self._frame.row(y)
-        return ascii_only(by_column(cells)) if self._is_ascii else cells
+        return ascii_only(one_char_per_cell(cells)) if self._is_ascii else cells
 
     @property
     def _is_ascii(self) -> bool:
@@ -237,7 +237,7 @@ class FrameView(Widget):
             return Strip([Segment(" " * width, self._theme.style(0))], width)
         strip = self._strips.get(y)
         if strip is None:
-            cells, start, segments = self._cells(y), 0, list[Segment]()
+            cells, start, segments = self._row_cells(y), 0, list[Segment]()
             for ink, run in groupby(self._frame.inks[y]):
                 end = start + len(list(run))
                 segments.append(Segment("".join(cells[start:end]), self._theme.style(ink)))
@@ -259,17 +259,17 @@ class FrameView(Widget):
         self.post_message(self.Resized())
 
     def on_click(self, event: events.Click) -> None:
-        hit = self._frame.hit_at(event.x, event.y)
+        hit = self._frame.click_region_at(event.x, event.y)
         if hit is not None:
             self.post_message(self.Chosen(hit, event.x))
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:
         event.stop()
-        self.post_message(self.Turned(self._frame.hit_at(event.x, event.y), 1))
+        self.post_message(self.Turned(self._frame.click_region_at(event.x, event.y), 1))
 
     def on_mouse_scroll_up(self, event: events.MouseScrollUp) -> None:
         event.stop()
-        self.post_message(self.Turned(self._frame.hit_at(event.x, event.y), -1))
+        self.post_message(self.Turned(self._frame.click_region_at(event.x, event.y), -1))
 
 
 class Backdrop(Screen[None]):

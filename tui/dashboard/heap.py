@@ -21,7 +21,7 @@ about 26 ms.
 """
 
 
-def configure_collector() -> None:
+def configure_gc() -> None:
     """Configure the garbage collector so that it doesn't delay frames.
 
     Objects that exist now are frozen, and the thresholds are raised so that `collect_garbage` runs

@@ -13,7 +13,7 @@ from tui.dashboard.feed import (
     FactFeed,
 )
 from tui.dashboard.key_inspector import KeyInspector
-from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node, validate
+from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node, validation_error
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
@@ -31,21 +31,21 @@ class KeyControls:
         self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
         self.operations = KeyOperations(options.store, self._on_operation)
 
-    def follow_key(self, key: str) -> None:
+    def track_key(self, key: str) -> None:
         """Select a stored key for all screens to track."""
         self.followed_key = key
         self.inspector.show_key(key)
         look = replace(self._state.selection.look, story=None, step=None, only=None)
         self._state.selection = replace(self._state.selection, partition=None, look=look)
 
-    def submit(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:
+    def submit_operation(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:
         """Read or write a key. A read-only dashboard can't send the request. For a read, it opens
         the tab that shows the key's replicas instead.
         """
         if self.operations.store is None:
             if kind == "get":
                 self._state.selection = open_screen(self._state.selection, "key")
-                self.follow_key(key)
+                self.track_key(key)
             self._state.show_notice(READ_ONLY if kind == "put" else LOOKUP_ONLY)
             return
         if kind == "put" and not self._feed.playback.following:
@@ -54,11 +54,11 @@ class KeyControls:
         now = self._feed.live_time()
         node = choose_node(self._feed.view, now, key, self._state.selection.selected)
         operation = KeyOperation(kind, key, value, node or NOBODY, now)
-        if problem := validate(operation) or ("" if node else "no node is running"):
+        if problem := validation_error(operation) or ("" if node else "no node is running"):
             self._state.show_notice(f"Nothing was sent, because {problem}.")
             return
         self._feed.playback.press("live", now)
-        self.follow_key(key)
+        self.track_key(key)
         self.operations.start(operation, self._feed.view)
 
     def _on_operation(self, operation: KeyOperation) -> None:
@@ -74,7 +74,7 @@ class KeyControls:
         if (buffer := self._feed.playback.buffer) is not None:
             buffer.mark(RecordedMark(operation.at, mark_label(operation), KEY_MARK, buffer.count))
 
-    def keep_stories(self, now: int) -> None:
+    def save_message_traces(self, now: int) -> None:
         """Save the messages that nodes exchanged during the user's reads and writes and during node
         failures. The user can then still view those messages after the trace buffer has discarded
         them.

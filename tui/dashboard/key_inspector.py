@@ -14,7 +14,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.api.http_client import HttpApiClient, HttpApiError, key_path
+from cluster.api.http_client import HttpApiClient, HttpApiError, key_url_path
 from cluster.runtime import clock
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, NodeId
@@ -25,7 +25,7 @@ from tui.status.details.key_detail import locate_key, query_unavailable_reason, 
 from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.key_inspection import Inspection, KeyCopy, KeyReading
+from tui.view.key_inspection import Inspection, KeyCopy, KeyReadResult
 from tui.view.model import ClusterView, NodeView
 
 ROUND_S: Final = 1.0
@@ -65,7 +65,7 @@ class KeyInspector:
         """The keys that the user has followed, latest first."""
 
     @property
-    def typing(self) -> bool:
+    def is_prompt_open(self) -> bool:
         """Whether the prompt is open."""
         return self.seen.typing is not None
 
@@ -87,7 +87,7 @@ class KeyInspector:
         offered = self.seen.offered
         self._followed = list(dict.fromkeys((key, *self._followed)))[: OFFERED_MAX // 4]
         if key != self.seen.key:
-            self._cancel()
+            self._cancel_polling()
             offered = offered if key in offered else (key, *offered)[:OFFERED_MAX]
             self.seen = Inspection(key, why_not=self.seen.why_not, offered=offered)
         self._changed()
@@ -104,7 +104,7 @@ class KeyInspector:
         if key in ("up", "down"):
             text = self._adjacent_key(before, 1 if key == "down" else -1) or before
         else:
-            text = self._edited(before, key, character)
+            text = self._text_after_keypress(before, key, character)
         self.seen = replace(self.seen, typing=None if key in ENTERS else text)
         if key in ENTERS and text:
             self.show_key(text)
@@ -127,7 +127,7 @@ class KeyInspector:
         return tuple(dict.fromkeys(keys))[:OFFERED_MAX]
 
     @staticmethod
-    def _edited(text: str, key: str, character: str | None) -> str | None:
+    def _text_after_keypress(text: str, key: str, character: str | None) -> str | None:
         line = TypedLine("/", text, len(text))
         if key in ENTERS:
             return text
@@ -136,7 +136,7 @@ class KeyInspector:
         after = apply_edit_key(line, key)
         return after.text if after is not None else None if key == "escape" else ""
 
-    def follow(self, scene: Scene, *, tab_open: bool) -> None:
+    def update_polling(self, scene: Scene, *, tab_open: bool) -> None:
         """Start or stop polling the replicas of the displayed key. Call this before each frame,
         with `tab_open` set if the Keys tab is open.
         """
@@ -151,7 +151,7 @@ class KeyInspector:
         if why_not != self.seen.why_not:
             self.seen = replace(self.seen, why_not=why_not, copies=(), readings=())
         if not tab_open or not self.seen.key or why_not:
-            self._cancel()
+            self._cancel_polling()
         elif self._task is None or self._task.done():
             self._task = asyncio.create_task(self._poll_repeatedly(self.seen.key), name="inspect")
 
@@ -171,7 +171,7 @@ class KeyInspector:
 
         return followed_key(scene)
 
-    def _cancel(self) -> None:
+    def _cancel_polling(self) -> None:
         if self._task is not None:
             self._task.cancel()
             self._task = None
@@ -204,7 +204,7 @@ class KeyInspector:
         reachable = [
             node for node, copy in zip(nodes, copies, strict=True) if copy.held is not None
         ]
-        readings: list[KeyReading] = []
+        readings: list[KeyReadResult] = []
         if reachable and self._quorum_reads:
             node = reachable[0]
             # A cluster with a master rejects a read that chooses its own quorum.
@@ -221,7 +221,7 @@ class KeyInspector:
 async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
     try:
         async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
-            reply = await client.send("GET", key_path(key) + "?here=1")
+            reply = await client.send("GET", key_url_path(key) + "?here=1")
             if reply.status != 200:
                 return KeyCopy(name, 0, error=f"HTTP status {reply.status}")
             return KeyCopy(name, clock.now(), _replica_decoder.decode(reply.body))
@@ -229,19 +229,19 @@ async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
         return KeyCopy(name, 0, error="HTTP unreachable")
 
 
-async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReading:
+async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReadResult:
     began = clock.now()
     try:
         async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
             reply = await client.send(
-                "GET", key_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
+                "GET", key_url_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
             )
     except HttpApiError:
-        return KeyReading(name, r, 0, clock.now() - began)
+        return KeyReadResult(name, r, 0, clock.now() - began)
     took = clock.now() - began
     proof = reply.headers.get("X-Masterless-Proof", "{}")
     replicas = tuple(map(NodeId, msgspec.json.decode(proof).get("replicas", ())))
     detail = ""
     if reply.status not in (200, 300):
         detail = str(reply.json().get("detail", ""))
-    return KeyReading(name, r, reply.status, took, replicas, detail)
+    return KeyReadResult(name, r, reply.status, took, replicas, detail)

@@ -51,7 +51,7 @@ def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) 
     return next(healthy, candidates[0] if candidates else None)
 
 
-def validate(operation: KeyOperation) -> str:
+def validation_error(operation: KeyOperation) -> str:
     """Return the reason why an operation can't be sent, or an empty string."""
     if not operation.key:
         return "the key is empty"
@@ -98,7 +98,7 @@ class KeyOperations:
         """
         if self.store is None:
             return replace(operation, outcome="failed", detail="this dashboard is read-only")
-        if problem := validate(operation):
+        if problem := validation_error(operation):
             return replace(operation, outcome="failed", detail=problem)
         if self._pending >= PENDING_MAX:
             return replace(operation, outcome="failed", detail="too many operations are waiting")

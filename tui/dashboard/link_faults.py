@@ -72,7 +72,7 @@ class LinkFaults:
         for cut in self._cuts:
             if cut[0] == description:
                 return await self._revert_cut(cut)
-        return await self._cut_between(description, (name,), self._others((name,)))
+        return await self._cut_between(description, (name,), self._nodes_outside((name,)))
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
         """Cut the link between two nodes in both directions."""
@@ -80,7 +80,7 @@ class LinkFaults:
 
     async def partition(self, side: tuple[NodeId, ...]) -> str:
         """Cut every link between the nodes of `side` and the remaining nodes."""
-        others = self._others(side)
+        others = self._nodes_outside(side)
         if not side or not others:
             raise LabError("A split needs nodes on both sides.")
         return await self._cut_between(
@@ -90,7 +90,7 @@ class LinkFaults:
     async def heal(self) -> str:
         """Heal all links, including those that another client cut."""
         allowed = self._nodes_allowing_faults()
-        await self._send_orders("heal", dict.fromkeys(allowed, ()))
+        await self._send_link_requests("heal", dict.fromkeys(allowed, ()))
         self._cuts = []
         return f"Healed all links of {', '.join(allowed)}."
 
@@ -108,11 +108,11 @@ class LinkFaults:
         cuts, self._cuts = self._cuts, []
         for description, orders in reversed(cuts):
             try:
-                await self._send_orders("heal", orders)
+                await self._send_link_requests("heal", orders)
             except LabError as error:
                 self.unhealed.append(f"cannot heal {description}: {error}")
 
-    def _others(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
+    def _nodes_outside(self, side: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
         return tuple(name for name in self._view().nodes if name not in side)
 
     def _nodes_allowing_faults(self) -> list[NodeId]:
@@ -134,24 +134,24 @@ class LinkFaults:
                 f"Neither node allows fault injection. Nodes that allow it: {', '.join(allowed)}"
             )
         try:
-            await self._send_orders("cut", orders)
+            await self._send_link_requests("cut", orders)
         except LabError:
-            await self._send_orders("heal", orders, ignore_errors=True)
+            await self._send_link_requests("heal", orders, ignore_errors=True)
             raise
         self._cuts = [*self._cuts, (description, orders)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
 
     async def _revert_cut(self, cut: tuple[str, CutOrders]) -> str:
         description, orders = cut
-        await self._send_orders("heal", orders)
+        await self._send_link_requests("heal", orders)
         self._cuts = [other for other in self._cuts if other is not cut]
         # Other cuts may include the links that were just healed, so they are applied again.
         for _, remaining in self._cuts:
-            await self._send_orders("cut", remaining)
+            await self._send_link_requests("cut", remaining)
         return f"Undone: cut {description}"
 
-    async def _send_orders(
-        self, kind: str, orders: CutOrders, *, ignore_errors: bool = False
+    async def _send_link_requests(
+        self, kind: str, link_requests: CutOrders, *, ignore_errors: bool = False
     ) -> None:
         """Send each node its request to cut or heal links, concurrently. Raises LabError for the
         first request that fails.
@@ -159,16 +159,16 @@ class LinkFaults:
         nodes = self._view().nodes
         results = await asyncio.gather(
             *(
-                self._send_order(str(nodes[name].http_address), kind, peers)
-                for name, peers in orders.items()
+                self._send_link_request(str(nodes[name].http_address), kind, peers)
+                for name, peers in link_requests.items()
             ),
             return_exceptions=True,
         )
-        for name, result in zip(orders, results, strict=True):
+        for name, result in zip(link_requests, results, strict=True):
             if isinstance(result, BaseException) and not ignore_errors:
                 raise LabError(f"The request to {name} failed: {result}") from None
 
-    async def _send_order(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
+    async def _send_link_request(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
         from cluster.api.http_client import HttpApiClient
         from cluster.values.members import Address
 

@@ -60,18 +60,18 @@ def import_painters() -> None:
 
 def precompute_charts(scene: Scene, width: int, height: int) -> None:
     """Compute and cache the charts of the next frame while the dashboard is idle."""
-    from tui.screens.metrics.screen import ahead
+    from tui.screens.metrics.screen import prerender_charts
 
-    ahead(scene, width, height)
+    prerender_charts(scene, width, height)
 
 
-def schedule_tick(callback: Callable[[float], None], previous: float) -> None:
-    """Schedule the tick after the one that was due at `previous`, and skip those that are overdue.
+def schedule_tick(callback: Callable[[float], None], previous_due_s: float) -> None:
+    """Schedule the tick after the one that was due at `previous_due_s`, and skip those that are overdue.
 
     Textual's `set_interval` would run the event loop twice for each tick.
     """
     loop = asyncio.get_running_loop()
-    due = previous + (1 + int(max(0.0, loop.time() - previous) * FPS)) / FPS
+    due = previous_due_s + (1 + int(max(0.0, loop.time() - previous_due_s) * FPS)) / FPS
     loop.call_at(due, callback, due)
 
 
@@ -100,9 +100,9 @@ class FramePacer:
             self._cleanup_pending = False
             playback.compress_pending()
             collect_garbage()
-        if not state.closing and self._must_fold():
+        if not state.closing and self._should_apply_facts():
             self._folded_at = clock.now()
-            self._feed.fold_until(self._folded_at + FOLD_US)
+            self._feed.apply_facts_until(self._folded_at + FOLD_US)
             if self._on_view is not None:
                 self._on_view(self._feed.view)
             self._facts_since_paint = self._cleanup_pending = True
@@ -120,13 +120,13 @@ class FramePacer:
         """Return the time until a frame is due, which is at most 0 if one is due now."""
         return 0 if self._state.dirty else self._frame_interval_us() - self.frame_age_us
 
-    def record_frame(self) -> None:
+    def mark_frame_painted(self) -> None:
         self._state.dirty = self._facts_since_paint = False
         self._painted, self._painted_at = self._feed.view, clock.now()
         if not self._first_picture_at and is_drawable(self._painted):
             self._first_picture_at = self._painted_at
 
-    def preload_painters(self) -> None:
+    def preload_screen_modules(self) -> None:
         """Import the other painters in a thread, once the first screen has been shown for a while."""
         first = self._first_picture_at
         if self._painters_pending and first and clock.now() - first > IMPORT_DELAY_US:
@@ -138,9 +138,9 @@ class FramePacer:
         feed, appearance, screen = self._feed, self._state.appearance, self._state.selection.screen
         has_new_facts, large = self._facts_since_paint or bool(feed.facts), bool(feed.view.sample)
         may_wait = screen in FIGURES and feed.playback.following
-        figures = may_wait and only_figures_changed(self._painted, feed.view)
+        figures = may_wait and only_metrics_changed(self._painted, feed.view)
         interval = appearance.frame_interval_us(
-            has_new_facts=has_new_facts, large=large, figures=figures
+            has_new_facts=has_new_facts, large=large, only_metrics_changed=figures
         )
         if figures and feed.view.events is self._painted.events and engine_info(feed.view):
             # An external system has no messages to replay, and its figures change once per poll.
@@ -149,7 +149,7 @@ class FramePacer:
             return min(interval, CROWDED_STEP_US if large else STEP_US)
         return interval
 
-    def _must_fold(self) -> bool:
+    def _should_apply_facts(self) -> bool:
         """Return whether queued facts have waited long enough, are many, or are needed for a frame."""
         return bool(self._feed.facts) and (
             clock.now() - self._folded_at >= BATCH_US
@@ -158,7 +158,7 @@ class FramePacer:
         )
 
 
-def only_figures_changed(painted: ClusterView, view: ClusterView) -> bool:
+def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
     """Return whether `view` differs from the `painted` view only in counters and rates.
 
     New log lines count as figures during an incident, because hints and repairs then add lines

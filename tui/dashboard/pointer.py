@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Button, Frame, Hit, Jump, TimeRange, WordToExplain
+from tui.draw.frame import Button, ClickRegion, Frame, Jump, TermPosition, TimeRange
 from tui.names import Action, ScreenName
 from tui.recording.playback import Player
 from tui.screens.chrome.layout import body_box
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 from collections.abc import Callable
 
-from tui.dashboard.compare_player import ComparePlayer
+from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_controls import KeyControls
 from tui.dashboard.selection import (
@@ -45,7 +45,7 @@ class NavigationEntry(NamedTuple):
     """The screen that the link opened."""
 
 
-class Pointer:
+class LinkNavigator:
     """Handles navigation through the links and glossary terms on the dashboard. It tracks which one
     has the focus, and which links the user has followed.
     """
@@ -55,7 +55,7 @@ class Pointer:
         state: DashboardState,
         feed: FactFeed,
         keys: KeyControls,
-        compare: ComparePlayer,
+        compare: CompareController,
         perform: Callable[[Action], None],
     ) -> None:
         self._state, self._feed, self._keys, self._compare = state, feed, keys, compare
@@ -95,7 +95,7 @@ class Pointer:
         scene is used.
         """
         self._frame, self._scene = frame, scene or self._scene
-        jumps = frame.jumps()
+        jumps = frame.link_regions()
         self._jumps = [hit.target for hit in jumps if isinstance(hit.target, Jump)]
         focused = None
         for hit in jumps if self._focus is not None else ():
@@ -105,34 +105,34 @@ class Pointer:
             self._paint_explanation(frame, focused)
         return frame
 
-    def _paint_explanation(self, frame: Frame, focused: Hit | None) -> None:
+    def _paint_explanation(self, frame: Frame, focused: ClickRegion | None) -> None:
         """Draw the explanation of the link that has the keyboard focus. If no link has the focus,
         explain the focused glossary term.
         """
-        from tui.screens.glossary.entry import explain
+        from tui.screens.glossary.entry import definition_with_values
         from tui.screens.sheets import explanation  # This import is too slow for the first frame.
 
         if self._scene is None:
             return
         screen = self._state.selection.screen
-        self._words = words = explanation.words_of(frame, screen)
+        self._words = words = explanation.find_glossary_words(frame, screen)
         for y in range(1, body_box(frame.width, frame.height).bottom) if self._explaining else ():
-            frame.hit(0, y, frame.width, 1, WordToExplain(-1, y))
+            frame.hit(0, y, frame.width, 1, TermPosition(-1, y))
         for word in words if self._explaining else ():
-            frame.hit(word.x, word.y, word.width, 1, WordToExplain(word.x, word.y))
+            frame.hit(word.x, word.y, word.width, 1, TermPosition(word.x, word.y))
         if focused is not None:
-            title, text = explanation.figure_text(frame, self._scene, words, focused)
+            title, text = explanation.text_and_explanation_at(frame, self._scene, words, focused)
             keys = "enter: go there   tab: next" + ("   e: close" if self._explaining else "")
             if text:
                 explanation.paint_explanation(frame, focused, title, text, keys)
             return
         same_word = explanation.relocate_word(words, self._word)
         if same_word is not None or self._word is None or self._word_on != screen:
-            self._word, self._word_on = same_word or explanation.first_word(words), screen
+            self._word, self._word_on = same_word or explanation.first_glossary_word(words), screen
             if self._word is None:
                 return
             frame.mark(self._word.hit, "focus")
-        text = explain(self._word.explanation, self._scene)
+        text = definition_with_values(self._word.explanation, self._scene)
         keys = "tab: next word   e: close"
         explanation.paint_explanation(frame, self._word.hit, self._word.text, text, keys)
 
@@ -143,7 +143,7 @@ class Pointer:
         if not self._explaining:
             self._focus = None
 
-    def _next_word(self, step: int) -> None:
+    def _focus_adjacent_term(self, step: int) -> None:
         """Focus the first occurrence of the next or previous term."""
         self._focus = None
         first: dict[int, ExplainedWord] = {}
@@ -161,21 +161,21 @@ class Pointer:
         """
         match action:
             case "next_jump" | "previous_jump" if self._explaining:
-                self._next_word(1 if action == "next_jump" else -1)
+                self._focus_adjacent_term(1 if action == "next_jump" else -1)
             case "next_jump" | "previous_jump":
                 self._move_focus(1 if action == "next_jump" else -1)
             case "back" if self._explaining:
                 self.explain()
             case "return":
-                self._return()
+                self._go_back()
             case "node" | "run" if self._focus is not None:
-                self.follow(self._focus)
+                self.follow_link(self._focus)
             case "only" if self._state.selection.screen == "key":
                 self._show_key_messages()
             case "back" if self._focus is not None:
                 self._focus = None
-            case "back" if self._escape_returns():
-                self._return()
+            case "back" if self._should_escape_go_back():
+                self._go_back()
             case "next_node" | "previous_node" | "older" | "newer" if self._state.selection.help:
                 rows = PAGE_ROWS if action in ("older", "newer") else 1
                 self._scroll(-rows if action in ("older", "previous_node") else rows)
@@ -191,7 +191,7 @@ class Pointer:
         self._focus = None
         self._trail = []
 
-    def _escape_returns(self) -> bool:
+    def _should_escape_go_back(self) -> bool:
         """Return whether Escape should go back to the screen from which the last link was followed.
         This requires that the link's target screen is still displayed, with no help or filter open.
         """
@@ -199,20 +199,20 @@ class Pointer:
         closed = not selection.help and not selection.filter
         return closed and bool(self._trail) and self._trail[-1].destination == selection.screen
 
-    def follow(self, jump: Jump) -> None:
+    def follow_link(self, jump: Jump) -> None:
         self._focus = None
-        self._remember(jump.screen)
+        self._push_history(jump.screen)
         destination = open_screen(self._state.selection, jump.screen)
         node, room = jump.node or destination.selected, jump.room or destination.room
         self._state.selection = replace(destination, selected=node, room=room, scroll=0)
         notice = self._feed.playback.seek(jump.at, self._feed.live_time()) if jump.at else ""
         self._state.show_notice(notice or f"{jump.description}; backspace returns")
 
-    def _remember(self, destination: ScreenName) -> None:
+    def _push_history(self, destination: ScreenName) -> None:
         here = NavigationEntry(self._state.selection, self._feed.playback.player, destination)
         self._trail = [*self._trail, here][-TRAIL_MAX:]
 
-    def click(self, hit: Hit, x: int) -> None:
+    def click(self, hit: ClickRegion, x: int) -> None:
         target = hit.target
         match target:
             case Button(action):
@@ -221,7 +221,7 @@ class Pointer:
                 self._seek(target.at(x - hit.x, hit.width))
             case Jump() if self._explaining:
                 self._focus = target
-            case WordToExplain(_, y):
+            case TermPosition(_, y):
                 nearest = [word for word in self._words if word.y == y]
                 if not nearest:
                     self._state.show_notice(
@@ -231,9 +231,9 @@ class Pointer:
                 self._focus = None
                 self._word = min(nearest, key=lambda w: max(w.x - x, x - w.x - w.width + 1, 0))
             case Jump():
-                self.follow(target)
+                self.follow_link(target)
             case str() if target.startswith(KEY_TARGET):
-                self._keys.follow_key(target.removeprefix(KEY_TARGET))
+                self._keys.track_key(target.removeprefix(KEY_TARGET))
             case str():
                 if not self.select_schedule(target):
                     view, _ = self._feed.displayed_moment()
@@ -241,9 +241,9 @@ class Pointer:
 
     def select_schedule(self, name: str) -> bool:
         """Select a schedule on the Compare tab. Return False if no schedule has this name."""
-        return self._state.selection.screen == "compare" and self._compare.choose(name)
+        return self._state.selection.screen == "compare" and self._compare.select_schedule(name)
 
-    def scroll_wheel(self, hit: Hit | None, step: int) -> None:
+    def scroll_wheel(self, hit: ClickRegion | None, step: int) -> None:
         """Handle the mouse wheel. Over the timeline, the wheel moves the playback position.
         Elsewhere, it scrolls or changes the selection.
         """
@@ -302,10 +302,10 @@ class Pointer:
         look = replace(
             selection.look, story=None, step=None, only=StoryTopic("operation", key_in_facts(key))
         )
-        self._remember("flow")
+        self._push_history("flow")
         self._state.selection = replace(selection, screen="flow", look=look, help=False)
 
-    def _return(self) -> None:
+    def _go_back(self) -> None:
         if not self._trail:
             self._state.show_notice(NO_WAY_BACK)
             return

@@ -70,7 +70,7 @@ def is_device(path: Path) -> bool:
         return False
 
 
-def replace_text(path: Path, text: str) -> None:
+def overwrite_text_file(path: Path, text: str) -> None:
     """Write text to `path`, replacing an existing file atomically where possible. Raises OSError."""
     path = Path(os.path.realpath(path))  # A symbolic link is followed, not replaced.
     temporary = path.with_name(f".{path.name}.{os.getpid()}")
@@ -123,7 +123,7 @@ async def save_buffer(
     path = create_unique_file(stem, "rec", directory)
     with _atomic_write(path) as part, part.open("wb") as file:
         writer = Writer(file, build_header(view, name, now))
-        for number, piece in enumerate(buffer.pieces(), 1):
+        for number, piece in enumerate(buffer.iter_records(), 1):
             writer.put(piece)
             if number % PIECES_PER_STEP == 0:
                 await asyncio.sleep(0)
@@ -138,7 +138,7 @@ class Saver:
         self._show_notice = show_notice
         self._saving: asyncio.Task[None] | None = None
 
-    def picture(self, svg: str, screen: str, time_us: int) -> None:
+    def save_screenshot(self, svg: str, screen: str, time_us: int) -> None:
         try:
             path = save_text(f"masterless-{_file_timestamp(time_us)}-{screen}", "svg", svg)
         except SavingError as error:

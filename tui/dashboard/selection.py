@@ -18,15 +18,15 @@ from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
 from tui.status.details.applications import adjacent_application
-from tui.status.details.metrics import PlotName, next_plot, plot_at
+from tui.status.details.metrics import PlotName, next_plot, plot_for_click_target
 from tui.status.details.room_lanes import next_room
 from tui.status.state.coverage import common_ring
 from tui.status.state.observed import adjacent_ring, shown_ring
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
-    StorySelection,
-    after_story_click,
-    after_story_key,
+    TraceSelection,
+    apply_trace_click,
+    apply_trace_shortcut,
 )
 from tui.view.model import ClusterView
 
@@ -45,7 +45,7 @@ class Selection(Struct, frozen=True):
     room: str = ""
     application: str = ""
     """The Erlang application whose supervision tree is shown. An empty string selects the first."""
-    look: StorySelection = EMPTY_SELECTION
+    look: TraceSelection = EMPTY_SELECTION
     """The selected message sequence and step on the Messages tab."""
     plot: PlotName | None = None
     """The enlarged chart."""
@@ -69,7 +69,7 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
     the state unchanged.
     """
     has_stories = selection.screen == "flow" and not view.observed.links
-    story = _story_after_key(selection, action, view, now) if has_stories else None
+    story = _trace_selection_after_shortcut(selection, action, view, now) if has_stories else None
     if story is not None:
         return replace(selection, look=story)
     if action in SCREENS:
@@ -97,7 +97,7 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
         case "help":
             return replace(selection, help=not selection.help, scroll=0)
         case "back":
-            return _back(selection)
+            return _selection_after_escape(selection)
         case _:
             return selection
 
@@ -141,14 +141,14 @@ def after_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     """Return the selection after a mouse click. Clicking an already selected node opens its screen,
     and clicking an already selected room or chart deselects it.
     """
-    if (look := after_story_click(selection.look, target, view)) is not None:
+    if (look := apply_trace_click(selection.look, target, view)) is not None:
         return replace(selection, look=look)
     if target.startswith(APPLICATION):
         return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
     if target.startswith(ROOM):
         room = target.removeprefix(ROOM)
         return replace(selection, room="" if room == selection.room else room)
-    plot = plot_at(target)
+    plot = plot_for_click_target(target)
     if plot is not None:
         return replace(selection, plot=None if plot == selection.plot else plot)
     name = NodeId(target)
@@ -205,18 +205,18 @@ def _adjacent_node(selection: Selection, view: ClusterView, step: int) -> NodeId
     return names[(names.index(selection.selected) + step) % len(names)]
 
 
-def _story_after_key(
+def _trace_selection_after_shortcut(
     selection: Selection, action: Action, view: ClusterView, now: int
-) -> StorySelection | None:
+) -> TraceSelection | None:
     """Apply a shortcut of the Messages tab, and return the newly selected message sequence and
     step. Return None for an unrelated shortcut.
     """
     if action == "back" and (selection.help or selection.filter):
         return None
-    return after_story_key(selection.look, action, view, now)
+    return apply_trace_shortcut(selection.look, action, view, now)
 
 
-def _back(selection: Selection) -> Selection:
+def _selection_after_escape(selection: Selection) -> Selection:
     """Handle the Escape key. Each press closes the first of these that is open: the help, the
     filter, a detail screen, the selection.
     """

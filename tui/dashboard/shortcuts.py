@@ -11,17 +11,17 @@ from msgspec.structs import replace
 from cluster.values.faults import ORDERS
 from tui.dashboard.actions import FaultQueue
 from tui.dashboard.command_line import CommandLine
-from tui.dashboard.compare_player import ComparePlayer
+from tui.dashboard.compare_player import CompareController
 from tui.dashboard.feed import (
     FactFeed,
 )
 from tui.dashboard.key_controls import KeyControls
 from tui.dashboard.key_operations import choose_node
 from tui.dashboard.options import DashboardOptions
-from tui.dashboard.pointer import Pointer
+from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import Saver
 from tui.dashboard.selection import after_key, clipboard_text
-from tui.dashboard.slow_replay import SlowReplay
+from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
 from tui.keys import BY_ACTION, Host, offered, start_target
 from tui.names import SCREEN_TITLES, Action
@@ -40,13 +40,13 @@ class Shortcuts:
     feed: FactFeed
     keys: KeyControls
     faults: FaultQueue
-    pointer: Pointer
+    pointer: LinkNavigator
     command_line: CommandLine
-    compare: ComparePlayer
+    compare: CompareController
     saver: Saver
     screenshot: Callable[[str], str]
     """Returns the displayed frame as an SVG image with the given title."""
-    _replay: SlowReplay = field(default_factory=SlowReplay)
+    _replay: SlowMotionReplay = field(default_factory=SlowMotionReplay)
 
     def perform(self, action: Action) -> None:
         if action == "quit":
@@ -55,13 +55,13 @@ class Shortcuts:
             self.state.show_notice("This action is not available in the browser view.")
         elif not (
             self.state.closing
-            or self._close_term(action)
+            or self._close_definition(action)
             or self.pointer.handle_action(action)
             or self._delegate_action(action)
         ):
             BY_ACTION[action].handler(self, action)
 
-    def _close_term(self, action: Action) -> bool:
+    def _close_definition(self, action: Action) -> bool:
         """Close the glossary definition, if one is open. Return True if the shortcut `action` needs
         no further handling.
         """
@@ -82,12 +82,12 @@ class Shortcuts:
         elif (
             selected is None
             and action in ("kill", "pause", "isolate")
-            and self._suggest_node(action)
+            and self._select_fault_target(action)
         ):
             return
         self.faults.do(ORDERS[action], self.feed.view, *((selected,) if selected else ()))
 
-    def _suggest_node(self, action: Action) -> bool:
+    def _select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is
         then asked to press the shortcut again to confirm.
         """
@@ -119,13 +119,13 @@ class Shortcuts:
         screen = self.state.selection.screen
         if screen == "key" and action in ("next_node", "previous_node"):
             if key := self.keys.inspector.adjacent_key(1 if action == "next_node" else -1):
-                self.keys.follow_key(key)
+                self.keys.track_key(key)
             return
         if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:
-            from tui.screens.panels.ring_state import marked_partition
+            from tui.screens.panels.ring_state import highlighted_partition
 
             self.state.selection = replace(
-                self.state.selection, partition=marked_partition(self.host.displayed_scene())
+                self.state.selection, partition=highlighted_partition(self.host.displayed_scene())
             )
         self.state.selection = after_key(
             self.state.selection, action, *self.feed.displayed_moment()
@@ -155,7 +155,9 @@ class Shortcuts:
     def save_screenshot(self) -> None:
         screen = self.state.selection.screen
         svg = self.screenshot(f"masterless {screen}")
-        self.saver.picture(svg, SCREEN_TITLES[screen].lower(), self.feed.displayed_moment()[1])
+        self.saver.save_screenshot(
+            svg, SCREEN_TITLES[screen].lower(), self.feed.displayed_moment()[1]
+        )
 
     def save_recording(self) -> None:
         name, now = self.options.title, self.feed.live_time()

@@ -15,7 +15,7 @@ NO_FAILURE: Final = "There is no failure to replay yet."
 TOO_OLD: Final = "The last failure is older than the history that the dashboard keeps."
 
 
-class SlowReplay:
+class SlowMotionReplay:
     def __init__(self) -> None:
         self._origin: Player | None = None
         """The position in a recording from which the replay was started."""

@@ -34,12 +34,12 @@ class TimeAxis(Struct, frozen=True):
         return min(self.width - 1, max(0, (time_us - self.began) * self.width // self.span_us))
 
 
-def axis_step(span_us: int, marks: int) -> int:
-    """Return a round tick interval in microseconds that gives about `marks` ticks over `span_us`."""
+def tick_interval_us(span_us: int, tick_count: int) -> int:
+    """Return a round tick interval in microseconds that gives about `tick_count` ticks over `span_us`."""
     for step in (100, 200, 500, 1_000, 2_000, 5_000, 10_000, 15_000, 30_000, 60_000, 120_000):
-        if span_us / (step * 1_000) <= marks:
+        if span_us / (step * 1_000) <= tick_count:
             return step * 1_000
-    return 300_000_000 * max(1, span_us // (300_000_000 * marks))
+    return 300_000_000 * max(1, span_us // (300_000_000 * tick_count))
 
 
 def axis_label(duration_us: int) -> str:
@@ -49,7 +49,7 @@ def axis_label(duration_us: int) -> str:
 
 def paint_ticks(frame: Frame, y: int, axis: TimeAxis, min_spacing: int = TICK_SPACING) -> None:
     """Draw the tick labels of an axis in row `y`, at least `min_spacing` columns from each other."""
-    step = axis_step(axis.span_us, max(2, axis.width // min_spacing))
+    step = tick_interval_us(axis.span_us, max(2, axis.width // min_spacing))
     for at in range(0, axis.span_us, step):
         x = axis.x + axis.column(axis.began + at)
         text = axis_label(at) + (" s" if not at else "")
@@ -57,7 +57,7 @@ def paint_ticks(frame: Frame, y: int, axis: TimeAxis, min_spacing: int = TICK_SP
 
 
 def tick_columns(axis: TimeAxis) -> list[int]:
-    step = axis_step(axis.span_us, max(2, axis.width // TICK_SPACING))
+    step = tick_interval_us(axis.span_us, max(2, axis.width // TICK_SPACING))
     return [axis.column(axis.began + at) for at in range(0, axis.span_us, step)]
 
 
@@ -71,7 +71,7 @@ CUT_MIN_US: Final = 1_500
 """Shortest gap that can be omitted. Shorter gaps are ordinary message latencies."""
 
 
-class AxisPiece(NamedTuple):
+class AxisSegment(NamedTuple):
     """A time range that is drawn linearly over the columns [left, right)."""
 
     since: int
@@ -80,7 +80,7 @@ class AxisPiece(NamedTuple):
     right: int
 
 
-class AxisCut(NamedTuple):
+class AxisBreak(NamedTuple):
     """A break in a time axis, where an idle period is left out. The break covers the columns [left,
     right).
     """
@@ -91,8 +91,8 @@ class AxisCut(NamedTuple):
 
 
 class CutTimeAxis(Struct, frozen=True):
-    pieces: tuple[AxisPiece, ...]
-    cuts: tuple[AxisCut, ...]
+    pieces: tuple[AxisSegment, ...]
+    cuts: tuple[AxisBreak, ...]
 
     def column(self, time_us: int) -> int:
         """Return the column of a time, or the nearest column if the time isn't drawn."""
@@ -139,16 +139,16 @@ def cut_time_axis(
     bounds.append((since, moments[-1]))
     free_columns = max(0, right - left - gap_width * len(skipped) - min_piece_width * len(bounds))
     total = sum(until - since for since, until in bounds)
-    pieces: list[AxisPiece] = []
-    cuts: list[AxisCut] = []
+    pieces: list[AxisSegment] = []
+    cuts: list[AxisBreak] = []
     x, spent = left, 0
     for index, (since, until) in enumerate(bounds):
         spent += until - since
         done = free_columns * spent // total if total else free_columns * (index + 1) // len(bounds)
         end = max(x + 1, left + (index + 1) * min_piece_width + done + index * gap_width)
-        pieces.append(AxisPiece(since, until, x, end))
+        pieces.append(AxisSegment(since, until, x, end))
         if index + 1 < len(bounds):
-            cuts.append(AxisCut(end, end + gap_width, bounds[index + 1][0] - until))
+            cuts.append(AxisBreak(end, end + gap_width, bounds[index + 1][0] - until))
         x = end + gap_width
     return CutTimeAxis(tuple(pieces), tuple(cuts))
 

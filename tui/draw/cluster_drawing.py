@@ -1,4 +1,4 @@
-"""Draws the cluster picture from a `Drawing`, which describes it without reference to a cluster.
+"""Draws the cluster picture from a `ClusterDiagram`, which describes it without reference to a cluster.
 
 Layers are drawn in order of importance: the band, walls, nodes, the key's tag, other labels, arrows,
 and last the links and unnamed nodes. Every node and label reserves its cells, and later layers avoid
@@ -18,15 +18,15 @@ from tui.draw.node_box import FILLS, NodeBox, drawn_area, paint_node
 from tui.draw.node_layout import (
     SPLIT_LABEL,
     LayoutArea,
-    box_near,
     circle_layout,
+    find_free_box_near,
     nearby,
     overlaps,
-    scatter,
     split_dividers,
+    spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, Band, draw_band
+from tui.draw.ring_band import Arc, RingGeometry, draw_ring
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
@@ -56,7 +56,7 @@ class Arrow(NamedTuple):
     lost: bool = False
 
 
-class Pin(NamedTuple):
+class RingMarker(NamedTuple):
     """A labelled marker that shows the position of a key or a partition on the ring."""
 
     turn: float
@@ -75,14 +75,14 @@ class Range(NamedTuple):
     owner: str
 
 
-class Drawing(NamedTuple):
+class ClusterDiagram(NamedTuple):
     """The content of the cluster picture. If `arcs` is empty, the ring of partitions is not drawn."""
 
     sides: tuple[tuple[NodeBox, ...], ...]
     """The nodes on each side of a split, or all nodes as one side."""
     arcs: tuple[Arc, ...] = ()
     ranges: tuple[Range, ...] = ()
-    pin: Pin | None = None
+    pin: RingMarker | None = None
     links: tuple[tuple[str, str], ...] = ()
     arrows: tuple[Arrow, ...] = ()
     scale: tuple[str, ...] = ()
@@ -94,18 +94,18 @@ class Drawing(NamedTuple):
 
 
 @lru_cache(maxsize=16)
-def draw_cluster(drawing: Drawing, width: int, height: int) -> Frame:
+def draw_cluster(drawing: ClusterDiagram, width: int, height: int) -> Frame:
     """Return a cached frame with the cluster picture, in which each node is clickable."""
-    return _Painter(drawing, width, height).paint()
+    return _ClusterPainter(drawing, width, height).paint()
 
 
-class _Painter:
-    def __init__(self, drawing: Drawing, width: int, height: int) -> None:
+class _ClusterPainter:
+    def __init__(self, drawing: ClusterDiagram, width: int, height: int) -> None:
         self.drawing = drawing
         self.nodes = [node for side in drawing.sides for node in side]
-        self.band = band = Band(width, height, 1 if drawing.scale else 0)
+        self.band = band = RingGeometry(width, height, 1 if drawing.scale else 0)
         gaps = tuple(part.start for part in drawing.ranges) if len(drawing.ranges) > 1 else ()
-        self.frame = draw_band(band, drawing.arcs, drawing.glyphs, gaps or drawing.gaps).copy()
+        self.frame = draw_ring(band, drawing.arcs, drawing.glyphs, gaps or drawing.gaps).copy()
         self.arena = LayoutArea(
             width,
             height,
@@ -119,15 +119,15 @@ class _Painter:
         self.areas: dict[str, Box] = {}
 
     def paint(self) -> Frame:
-        self._paint_walls()
+        self._paint_split_dividers()
         unnamed = self._paint_nodes()
         if self.drawing.pin is not None and self.drawing.arcs:
-            self._paint_pin(self.drawing.pin)
+            self._paint_ring_marker(self.drawing.pin)
         self._paint_range_names()
-        self._paint_scale()
+        self._paint_ring_scale()
         self._paint_arrows()
         self._paint_links()
-        self._paint_dots(unnamed)
+        self._paint_unlabelled_nodes(unnamed)
         return self.frame
 
     # --- labels ----------------------------------------------------------------------------------
@@ -141,18 +141,18 @@ class _Painter:
         return not overlaps(box, self.reserved, 1)
 
     def _label(
-        self, text: str, places: Iterable[Box], ink: Ink, *, over_band: bool = False
+        self, text: str, candidates: Iterable[Box], ink: Ink, *, over_band: bool = False
     ) -> Box | None:
-        """Write a label in the first unoccupied box in `places`. Return that box, or None if all
+        """Write a label in the first unoccupied box in `candidates`. Return that box, or None if all
         are occupied.
         """
-        box = next((box for box in places if self._is_free(box, over_band=over_band)), None)
+        box = next((box for box in candidates if self._is_free(box, over_band=over_band)), None)
         if box is not None:
             self.frame.text(box.x, box.y, text, ink.fg, bg=ink.bg, bold=ink.bold)
             self.reserved.append(box)
         return box
 
-    def _outside_band(self, anchor: Box, rows: int) -> Iterable[Box]:
+    def _label_positions_near(self, anchor: Box, rows: int) -> Iterable[Box]:
         """Yield possible positions for a label near the box `anchor`. Only positions whose centre is
         outside the ring are included.
         """
@@ -162,7 +162,7 @@ class _Painter:
             if hypot(x - centre_x, y - centre_y) > self.band.radius:
                 yield box
 
-    def _paint_pin(self, pin: Pin) -> None:
+    def _paint_ring_marker(self, pin: RingMarker) -> None:
         """Draw a marker at its exact position on the ring, and place its label as close to the
         marker as possible.
         """
@@ -189,7 +189,7 @@ class _Painter:
             self._label(label, places, Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
-            self._label(pin.caption, self._outside_band(home, 3), Ink("accent"))
+            self._label(pin.caption, self._label_positions_near(home, 3), Ink("accent"))
 
     def _paint_range_names(self) -> None:
         for part in self.drawing.ranges:
@@ -203,7 +203,7 @@ class _Painter:
             places = (Box(max(0, min(last, x - len(text) // 2)), y, len(text), 1) for x, y in cells)
             self._label(text, places, Ink("title", "done.bg", bold=True), over_band=True)
 
-    def _paint_scale(self) -> None:
+    def _paint_ring_scale(self) -> None:
         if not self.drawing.scale:
             return
         first, middle, last = self.drawing.scale
@@ -219,7 +219,7 @@ class _Painter:
 
     # --- nodes and walls -------------------------------------------------------------------------
 
-    def _paint_walls(self) -> None:
+    def _paint_split_dividers(self) -> None:
         for label in self.walls[:1]:
             self.frame.text(label.x, label.y, SPLIT_LABEL, "badge", bg="bad", bold=True)
         for cell in self.walls[1:]:
@@ -245,22 +245,22 @@ class _Painter:
             return []
         ends = {name for arrow in self.drawing.arrows for name in (arrow.sender, arrow.receiver)}
 
-        def importance(node: NodeBox) -> tuple[bool, ...]:
+        def label_priority(node: NodeBox) -> tuple[bool, ...]:
             marks = [tag.symbol for tag in node.tags]
             down = node.condition == "down"
             return node.selected, KEY_MARK in marks, down, bool(node.symbol), node.name in ends
 
-        homes = list(zip(self.nodes, scatter(self.arena), strict=True))
+        homes = list(zip(self.nodes, spread_node_positions(self.arena), strict=True))
         few = len(homes) <= _NAMED_MAX
-        notable = [home for home in homes if few or any(importance(home[0]))]
-        notable.sort(key=lambda home: importance(home[0]), reverse=True)
+        notable = [home for home in homes if few or any(label_priority(home[0]))]
+        notable.sort(key=lambda home: label_priority(home[0]), reverse=True)
         for node, point in notable[:_NAMED_MAX]:
-            box = box_near(self.arena, point, text_width(node.label) + 3, self.reserved)
+            box = find_free_box_near(self.arena, point, text_width(node.label) + 3, self.reserved)
             if box is not None:
                 self._paint_node(node, box)
         return [home for home in homes if home[0].name not in self.areas]
 
-    def _paint_dots(self, unnamed: list[tuple[NodeBox, Point]]) -> None:
+    def _paint_unlabelled_nodes(self, unnamed: list[tuple[NodeBox, Point]]) -> None:
         """Draw the nodes that have no room for a name. Each node is one symbol, or one braille dot
         if the picture is crowded.
         """
@@ -303,7 +303,7 @@ class _Painter:
         for one, other in self.drawing.links:
             if one in self.areas and other in self.areas:
                 source, target = self.areas[one], self.areas[other]
-                points = _route(self.arena, source, target, nodes, False, False)
+                points = _route_arrow(self.arena, source, target, nodes, False, False)
                 visible = [point for point in points[::2] if _cell(point) not in covered]
                 dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
         dots.onto(self.frame, 0, 0, self.drawing.glyphs, only_blank_cells=True)
@@ -317,9 +317,9 @@ class _Painter:
             source, target = self.areas.get(arrow.sender), self.areas.get(arrow.receiver)
             if source is not None and target is not None and source != target:
                 two_way = (arrow.receiver, arrow.sender) in pairs
-                route = _route(self.arena, source, target, obstacles, two_way, arrow.lost)
+                route = _route_arrow(self.arena, source, target, obstacles, two_way, arrow.lost)
                 if route:
-                    drawn.append((arrow, route if arrow.lost else _up_to_head(route)))
+                    drawn.append((arrow, route if arrow.lost else _trim_to_arrowhead(route)))
         if not drawn:
             return
         dots, covered = DotRaster(frame.width, frame.height), self._reserved_cells()
@@ -333,14 +333,14 @@ class _Painter:
             dots.dots(visible, ink_index(Ink(arrow.role)), rank)
         dots.onto(frame, 0, 0, glyphs, only_blank_cells=True)
         for arrow, route in drawn:
-            self._paint_head(arrow, route, covered)
+            self._paint_arrowhead(arrow, route, covered)
         for arrow, route in drawn:
             self._paint_arrow_label(arrow, route)
 
-    def _paint_head(
+    def _paint_arrowhead(
         self, arrow: Arrow, route: tuple[Point, ...], covered: set[tuple[int, int]]
     ) -> None:
-        head = _HEADS[self.drawing.glyphs][_direction(route)]
+        head = _HEADS[self.drawing.glyphs][_end_quarter_turns(route)]
         symbol, role = (SETS[self.drawing.glyphs].no, "bad") if arrow.lost else (head, arrow.role)
         for x, y in map(_cell, reversed(route)):
             if (x, y) not in covered:
@@ -367,7 +367,7 @@ def _cell(point: Point) -> tuple[int, int]:
     return int(point[0] // DOTS_X), int(point[1] // DOTS_Y)
 
 
-def _direction(route: tuple[Point, ...]) -> int:
+def _end_quarter_turns(route: tuple[Point, ...]) -> int:
     """Return the direction of the last part of a route, as a number of clockwise quarter turns.
     Zero means that the route points to the right.
     """
@@ -375,19 +375,19 @@ def _direction(route: tuple[Point, ...]) -> int:
     return round(atan2(y1 - y0, x1 - x0) / tau * 4) % 4
 
 
-def _up_to_head(route: tuple[Point, ...]) -> tuple[Point, ...]:
+def _trim_to_arrowhead(route: tuple[Point, ...]) -> tuple[Point, ...]:
     """Shorten a route whose end is mostly vertical, so that the line meets the base of the
     arrowhead. The shortened route stops where it enters its last row. Other routes are returned
     unchanged.
     """
-    if not _direction(route) % 2:
+    if not _end_quarter_turns(route) % 2:
         return route
     last_row = _cell(route[-1])[1]
     end = next((i for i in reversed(range(len(route))) if _cell(route[i])[1] != last_row), None)
     return route if end is None else (*route[: end + 1], (route[end][0], route[end + 1][1]))
 
 
-def _curve(start: Point, end: Point, bend: float) -> list[Point]:
+def _parabola_points(start: Point, end: Point, bend: float) -> list[Point]:
     """Return points along a parabola from `start` to `end`, about one braille dot apart.
 
     The middle of the parabola is `bend` dots to the right of the straight line.
@@ -404,7 +404,7 @@ def _curve(start: Point, end: Point, bend: float) -> list[Point]:
 
 
 @lru_cache(maxsize=256)
-def _route(
+def _route_arrow(
     area: LayoutArea,
     source: Box,
     target: Box,
@@ -423,7 +423,7 @@ def _route(
     for bend in (3, 7, 11, -7, 16, -12) if two_way else (0, 5, -5, 9, -9, 14, -14):
         points: list[Point] = []
         cells: dict[Box, bool] = {}
-        for point in _curve(_centre(source), _centre(target), bend):
+        for point in _parabola_points(_centre(source), _centre(target), bend):
             cell = Box(*_cell(point), 1, 1)
             if cell not in cells:
                 if lost and overlaps(cell, split_dividers(area)):

@@ -6,7 +6,7 @@ from typing import Final, Literal, NamedTuple
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.view.text_width import center, pad
+from tui.view.text_width import center, pad_to_width
 
 Condition = Literal["up", "joining", "doubtful", "down"]
 
@@ -33,7 +33,7 @@ _FONT: Final = {
 }
 
 
-class Tag(NamedTuple):
+class NodeBadge(NamedTuple):
     """A label on the bottom row of a node's box. If the box is only one row high, only the label's
     symbol is shown.
     """
@@ -55,7 +55,7 @@ class NodeBox(NamedTuple):
     """The symbol of the node's state, or the mark of a master. Empty for other healthy nodes."""
     caption: str = ""
     """The state or the role, in one word."""
-    tags: tuple[Tag, ...] = ()
+    tags: tuple[NodeBadge, ...] = ()
     selected: bool = False
 
 
@@ -85,15 +85,15 @@ def paint_node(frame: Frame, node: NodeBox, box: Box, *, colour: bool, blocks: b
     if box.height == 1:
         _paint_chip(frame, node, box, highlighted=pointed, colour=colour)
     elif node.condition == "down":
-        _paint_hollow(frame, node, area, highlighted=pointed, blocks=blocks)
+        _paint_outlined_node(frame, node, area, highlighted=pointed, blocks=blocks)
     else:
-        _paint_filled(frame, node, box, highlighted=pointed, blocks=blocks)
+        _paint_filled_node(frame, node, box, highlighted=pointed, blocks=blocks)
     frame.hit(*area, node.name)
 
 
 def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, colour: bool) -> None:
     text_role, fill = node_colours(node)
-    text = pad(f"{node.symbol or ' '}{node.label}", box.width - 1)
+    text = pad_to_width(f"{node.symbol or ' '}{node.label}", box.width - 1)
     if node.condition == "down" and not colour:
         text_role, fill = "bad", ""
     frame.text(box.x, box.y, text, text_role, bg=fill, bold=True)
@@ -103,12 +103,12 @@ def _paint_chip(frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, col
         frame.text(box.right - 1, box.y, tag.symbol, "badge", bg=tag.role, bold=True)
 
 
-def _paint_filled(
+def _paint_filled_node(
     frame: Frame, node: NodeBox, box: Box, *, highlighted: bool, blocks: bool
 ) -> None:
     text_role, fill = node_colours(node)
     rows = [""] * box.height
-    letters = _large_letters(frame, node.label, box) if blocks else []
+    letters = _name_in_block_letters(frame, node.label, box) if blocks else []
     if letters:
         rows[1:4] = letters
         rows[0] = f"{node.symbol} {node.caption}".strip()
@@ -130,11 +130,11 @@ def _paint_filled(
         x = frame.text(x, box.bottom - 1, text, "badge", bg=tag.role, bold=True)
 
 
-def _paint_hollow(
+def _paint_outlined_node(
     frame: Frame, node: NodeBox, area: Box, *, highlighted: bool, blocks: bool
 ) -> None:
     inner = area.inset(1, 1)
-    letters = _large_letters(frame, node.label, area) if blocks else []
+    letters = _name_in_block_letters(frame, node.label, area) if blocks else []
     name = f"{node.symbol} {node.label}"
     caption = first_fitting([node.caption.upper()], inner.width)
     rows = [*letters, f"{node.symbol} {caption}"] if letters else [name, caption]
@@ -149,7 +149,7 @@ def _paint_hollow(
         frame.text(inner.right - 1, inner.y, "◂", "selection", bold=True)
 
 
-def _large_letters(frame: Frame, name: str, box: Box) -> list[str]:
+def _name_in_block_letters(frame: Frame, name: str, box: Box) -> list[str]:
     """Return a name in large letters, as three rows of half blocks.
 
     The result is empty if the box is too low, the name has more than three characters, or the font

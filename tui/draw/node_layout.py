@@ -54,7 +54,7 @@ class LayoutArea(NamedTuple):
         dy = max(abs(2 * box.y - self.height), abs(2 * box.bottom - self.height)) * DOTS_Y / 2
         return not self.enclosed or hypot(dx, dy) <= self.radius
 
-    def side_at(self, box: Box) -> int:
+    def split_side_index(self, box: Box) -> int:
         """Return the index of the side of a network split in which a box is drawn. Each side has a
         sector of the circle, and the centre of the box decides.
         """
@@ -124,11 +124,11 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
         sizes.insert(0, (max(8, label_width + 4), 3))
     if count <= _TALL_NODES_MAX and area.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
-    layouts = (_on_circle(area, turns, width, height) for width, height in sizes)
+    layouts = (_place_boxes_on_circle(area, turns, width, height) for width, height in sizes)
     return next((boxes for boxes in layouts if boxes is not None), None)
 
 
-def _on_circle(
+def _place_boxes_on_circle(
     area: LayoutArea, angles: list[float], width: int, height: int
 ) -> tuple[Box, ...] | None:
     def reserved(box: Box) -> Box:
@@ -137,12 +137,14 @@ def _on_circle(
         """
         return box if height == 1 else Box(box.x - 1, box.y, width + 2, height + 1)
 
-    def farthest(angle: float) -> float:
+    def max_fitting_distance(angle: float) -> float:
         distances = (percent / 100 for percent in range(90, 0, -2))
         boxes = ((d, reserved(_box_at(area.point(angle, d), width, height))) for d in distances)
         return next((distance for distance, box in boxes if area.contains(box)), 0.0)
 
-    limits = [farthest(turn) for turn in angles] if len(angles) > 1 else [0.0] * len(angles)
+    limits = (
+        [max_fitting_distance(turn) for turn in angles] if len(angles) > 1 else [0.0] * len(angles)
+    )
     # A true circle looks best. Pushing each node out as far as it goes makes room for more.
     for distances in ([min([0.8, *limits])] * len(angles), limits):
         boxes: list[Box] = []
@@ -160,7 +162,7 @@ def _on_circle(
     # As a last resort, let each node leave the circle for a free place nearby.
     boxes = []
     for turn, distance in zip(angles, limits, strict=True):
-        near = box_near(
+        near = find_free_box_near(
             area, area.point(turn, distance), width, [*split_dividers(area), *boxes], gap=0
         )
         if near is None:
@@ -170,7 +172,7 @@ def _on_circle(
 
 
 @lru_cache(maxsize=4)
-def scatter(area: LayoutArea) -> tuple[Point, ...]:
+def spread_node_positions(area: LayoutArea) -> tuple[Point, ...]:
     """Return an evenly spread position for every node, like the seeds of a sunflower."""
     margin = 0.06 if len(area.sides) > 1 else 0.0
     return tuple(
@@ -183,7 +185,7 @@ def scatter(area: LayoutArea) -> tuple[Point, ...]:
     )
 
 
-def box_near(
+def find_free_box_near(
     area: LayoutArea, point: Point, width: int, occupied: Sequence[Box], gap: int = 1
 ) -> Box | None:
     """Return an unoccupied one-row box near a point. In a network split, the box is on the same
@@ -192,18 +194,18 @@ def box_near(
     home = _box_at(point, width, 1)
     for box in nearby(home, width + 2, 3):
         free = area.contains(box) and not overlaps(box, occupied, gap)
-        if free and area.side_at(box) == area.side_at(home):
+        if free and area.split_side_index(box) == area.split_side_index(home):
             return box
     return None
 
 
-def nearby(box: Box, columns: int, rows: int) -> Iterator[Box]:
+def nearby(box: Box, max_dx: int, max_dy: int) -> Iterator[Box]:
     """Yield a box and its shifted copies, nearest first."""
-    for dx, dy in _shifts(columns, rows):
+    for dx, dy in _offsets_nearest_first(max_dx, max_dy):
         yield Box(box.x + dx, box.y + dy, box.width, box.height)
 
 
 @lru_cache(maxsize=64)
-def _shifts(columns: int, rows: int) -> list[tuple[int, int]]:
+def _offsets_nearest_first(columns: int, rows: int) -> list[tuple[int, int]]:
     shifts = [(dx, dy) for dx in range(-columns, columns + 1) for dy in range(-rows, rows + 1)]
     return sorted(shifts, key=lambda shift: hypot(shift[0], 2 * shift[1]))

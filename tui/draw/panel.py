@@ -141,6 +141,6 @@ def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None
             x = frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
 
 
-def paint_chip(frame: Frame, x: int, y: int, text: str, role: str) -> int:
+def paint_badge(frame: Frame, x: int, y: int, text: str, role: str) -> int:
     """Draw a label on a coloured background, and return the next column."""
     return frame.text(x, y, f" {text} ", "badge", bg=role, bold=True)

@@ -36,7 +36,7 @@ class Arc(NamedTuple):
     priority: int = 0
 
 
-class Band(NamedTuple):
+class RingGeometry(NamedTuple):
     """The geometry of the ring in a picture of `width` by `height` cells.
 
     The ring is as large as possible while leaving `margin` rows free above and below.
@@ -72,20 +72,20 @@ class Band(NamedTuple):
         return int(x // DOTS_X), int(y // DOTS_Y)
 
 
-class _Cell(NamedTuple):
+class _RingCell(NamedTuple):
     turn: float
     x: int
     y: int
     dots: dict[Weight, int]
 
 
-def swatch(arc: Arc, glyphs: GlyphSet) -> tuple[str, str]:
+def legend_swatch(arc: Arc, glyphs: GlyphSet) -> tuple[str, str]:
     """Return the text and the colour role that represent a partition's style in a legend."""
     return _SWATCHES[glyphs][arc.weight] * 2, arc.role
 
 
 @lru_cache(maxsize=8)
-def _cells(band: Band) -> list[_Cell]:
+def _ring_cells(band: RingGeometry) -> list[_RingCell]:
     """Return the cells that the ring covers, in clockwise order."""
     (centre_x, centre_y), outer, inner = band.centre, band.radius, band.inner_radius
     depths: list[tuple[Point, float]] = []
@@ -100,13 +100,13 @@ def _cells(band: Band) -> list[_Cell]:
                 depths.append(((centre_x + offset, y), outer - distance))
                 depths.append(((centre_x - offset - 1, y), outer - distance))
 
-    def down_to(limit: float) -> dict[int, int]:
+    def dots_within_depth(limit: float) -> dict[int, int]:
         points = (point for point, depth in depths if depth <= limit)
         return dict(dot_pattern(band.width, band.height, points))
 
-    half, line = down_to(band.thickness / 2), down_to(1.0)
-    cells: list[_Cell] = []
-    for number, full in down_to(band.thickness).items():
+    half, line = dots_within_depth(band.thickness / 2), dots_within_depth(1.0)
+    cells: list[_RingCell] = []
+    for number, full in dots_within_depth(band.thickness).items():
         y, x = divmod(number, band.width)
         turn = atan2((x + 0.5) * DOTS_X - centre_x, centre_y - (y + 0.5) * DOTS_Y) / tau % 1.0
         dots: dict[Weight, int] = {
@@ -115,11 +115,11 @@ def _cells(band: Band) -> list[_Cell]:
             "line": line.get(number, 0),
             "broken": full & _ALTERNATE_DOTS,
         }
-        cells.append(_Cell(turn, x, y, dots))
+        cells.append(_RingCell(turn, x, y, dots))
     return sorted(cells, key=lambda cell: cell.turn)
 
 
-def _character(cell: _Cell, weight: Weight, glyphs: GlyphSet) -> str:
+def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet) -> str:
     dots = cell.dots[weight]
     if glyphs == "braille":
         return chr(_BRAILLE + dots) if dots else " "
@@ -130,15 +130,15 @@ def _character(cell: _Cell, weight: Weight, glyphs: GlyphSet) -> str:
 
 
 @lru_cache(maxsize=8)
-def draw_band(
-    band: Band, arcs: tuple[Arc, ...], glyphs: GlyphSet, gaps: tuple[float, ...] = ()
+def draw_ring(
+    band: RingGeometry, arcs: tuple[Arc, ...], glyphs: GlyphSet, gaps: tuple[float, ...] = ()
 ) -> Frame:
     """Return a cached frame with the ring of partitions.
 
     `gaps` lists the positions, as fractions of the full circle, at which a gap separates two
     ranges.
     """
-    frame, cells = Frame(band.width, band.height), _cells(band)
+    frame, cells = Frame(band.width, band.height), _ring_cells(band)
     if not arcs or not cells:
         return frame
     partitions = [int(cell.turn * len(arcs)) % len(arcs) for cell in cells]
@@ -151,7 +151,7 @@ def draw_band(
     half_gap = 2.0 / (tau * band.radius)
     for cell, arc in zip(cells, shown, strict=True):
         if not any(abs((cell.turn - gap + 0.5) % 1.0 - 0.5) < half_gap for gap in gaps):
-            character = _character(cell, arc.weight, glyphs)
+            character = _cell_glyph(cell, arc.weight, glyphs)
             if character != " ":
                 frame.put(cell.x, cell.y, character, ink_index(Ink(arc.role)))
     return frame

@@ -10,7 +10,7 @@ SPAN_US: Final = 60_000_000
 _SLOT_STEP_US: Final = 500_000
 
 
-class Slots(NamedTuple):
+class TimeBuckets(NamedTuple):
     """The equal intervals into which a chart divides its history."""
 
     number: int
@@ -21,17 +21,17 @@ class Slots(NamedTuple):
         return self.number * self.width_us
 
 
-def history_slots(first_at: int, now: int, columns: int, interval_us: int = 0) -> Slots:
+def history_buckets(start_us: int, now: int, columns: int, interval_us: int = 0) -> TimeBuckets:
     """Divide a chart's history into equal time slots.
 
     The history runs from the first sample until now. There are at most `columns` slots, and each is
     at least `interval_us` long.
     """
     sampled_us = max(1, round(interval_us / _SLOT_STEP_US)) * _SLOT_STEP_US
-    needed_us = min(SPAN_US, now - first_at) // max(1, columns - 1)
+    needed_us = min(SPAN_US, now - start_us) // max(1, columns - 1)
     width_us = max(sampled_us, -(-needed_us // _SLOT_STEP_US) * _SLOT_STEP_US)
-    elapsed = now // width_us - first_at // width_us + 1
-    return Slots(max(1, min(elapsed, SPAN_US // width_us, columns)), width_us)
+    elapsed = now // width_us - start_us // width_us + 1
+    return TimeBuckets(max(1, min(elapsed, SPAN_US // width_us, columns)), width_us)
 
 
 def stretched(series: Series, columns: int) -> Series:

@@ -38,7 +38,7 @@ class TextRun(Struct, frozen=True, array_like=True):
     bold: bool = False
 
 
-def svg(frame: Frame, palette: Palette = "dark") -> str:
+def frame_to_svg(frame: Frame, palette: Palette = "dark") -> str:
     theme = Theme("truecolor", palette)
     width, height = frame.width * CELL_W, frame.height * CELL_H
     parts = [
@@ -68,7 +68,7 @@ def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
         foreground, background_colour = theme.colours(ink)
         if background_colour != plain:
             yield TextRun(x, count, "", _hex(background_colour))
-        for start, end in _words(cells, x, x + count):
+        for start, end in _text_spans(cells, x, x + count):
             yield TextRun(start, end - start, "".join(cells[start:end]), _hex(foreground), ink.bold)
         x += count
 
@@ -82,7 +82,7 @@ def element(run: TextRun, y: int) -> str:
             f'height="{CELL_H}" fill="{run.colour}"/>'
         )
     if set(run.text) <= QUARTERS.keys():
-        return f'<path d="{_shape(run, y)}" fill="{run.colour}"/>'
+        return f'<path d="{_block_glyph_path(run, y)}" fill="{run.colour}"/>'
     bold = ' font-weight="bold"' if run.bold else ""
     return (
         f'<text x="{x}" y="{y * CELL_H + BASE}" '
@@ -97,7 +97,7 @@ because some fonts leave gaps between these characters or give them another widt
 """
 
 
-def _shape(run: TextRun, y: int) -> str:
+def _block_glyph_path(run: TextRun, y: int) -> str:
     """Return an SVG path that draws a sequence of block characters. Adjacent filled quarters of
     cells are merged into rectangles.
     """
@@ -114,7 +114,7 @@ def _shape(run: TextRun, y: int) -> str:
 _WORDS: Final = re.compile("(?:W_?)+|[.](?: ?[.])*")
 
 
-def _words(cells: list[str], start: int, end: int) -> Iterator[tuple[int, int]]:
+def _text_spans(cells: list[str], start: int, end: int) -> Iterator[tuple[int, int]]:
     """Yield the first column and the end of each piece of text between two columns.
 
     Text is split at two or more spaces. Wide characters form pieces of their own, because stretching a

@@ -21,7 +21,7 @@ from tui.engines.checks import (
     check_versions,
     partial_view_finding,
 )
-from tui.engines.errors import PollError, SystemTerms, classify_connection_error
+from tui.engines.errors import PollError, SystemWording, classify_connection_error
 from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
@@ -32,7 +32,7 @@ class PollingAdapter(ABC, Generic[Reply]):
 
     info: EngineInfo
     """The system's name, its metrics and its traits. Each poll fills in `every_us`."""
-    terms: SystemTerms
+    terms: SystemWording
     schedule = Schedule()
     every_s = schedule.fast_s
     """Seconds between two polls after a change."""
@@ -129,9 +129,9 @@ class PollingAdapter(ABC, Generic[Reply]):
         diagnoses: list[object] = [(f.code, f.subcode, f.nodes) for f in poll.findings if f.alarm]
         if diagnoses != self._diagnoses:
             self._diagnoses = diagnoses
-            self.poller.stay_fast()
+            self.poller.extend_fast_polling()
         elif poll.unsettled:
-            self.poller.stay_fast(self.schedule.slow_s)
+            self.poller.extend_fast_polling(self.schedule.slow_s)
         return poll
 
     async def wait(self) -> None:

@@ -70,19 +70,19 @@ def check_unknown_addresses(
         yield CandidateFinding(unknown_address_finding(server, addresses), SETTLE_US)
 
 
-def quorum_of(voters: int) -> int:
+def quorum_size(voter_count: int) -> int:
     """Return the smallest majority of a number of voters or replicas."""
-    return voters // 2 + 1
+    return voter_count // 2 + 1
 
 
-def lost_quorum_finding(impact: str, voters: int, down: Sequence[NodeId]) -> Finding | None:
+def lost_quorum_finding(impact: str, voter_count: int, down: Sequence[NodeId]) -> Finding | None:
     """Return a finding if the voters that aren't in `down` are too few for a quorum."""
-    up = voters - len(down)
-    if up >= quorum_of(voters):
+    up = voter_count - len(down)
+    if up >= quorum_size(voter_count):
         return None
-    short = f"{up} of {voters} members {'is' if up == 1 else 'are'} up"
+    short = f"{up} of {voter_count} members {'is' if up == 1 else 'are'} up"
     return Finding(
-        "queries-refused", impact, f"{short}, quorum is {quorum_of(voters)}", tuple(down),
+        "queries-refused", impact, f"{short}, quorum is {quorum_size(voter_count)}", tuple(down),
         short_cause=short, subcode="no-majority",
     )  # fmt: skip
 
@@ -115,11 +115,11 @@ def unreachable_members_finding(names: Sequence[NodeId]) -> Finding:
 
 
 def partial_view_finding(
-    endpoints: Sequence[Endpoint[Reply]], others: str = "the other nodes are not polled"
+    endpoints: Sequence[Endpoint[Reply]], unpolled_note: str = "the other nodes are not polled"
 ) -> tuple[Finding, ...]:
     """Return a notice if the cluster is too large to compare the member lists of all its nodes."""
     primaries = sum(endpoint.primary for endpoint in endpoints)
     if primaries == len(endpoints):
         return ()
     impact = f"Only {primaries:,} of {len(endpoints):,} member lists are compared"
-    return (Finding(OUT_OF_REACH, impact, others, alarm=False, subcode="large-cluster"),)
+    return (Finding(OUT_OF_REACH, impact, unpolled_note, alarm=False, subcode="large-cluster"),)

@@ -50,7 +50,7 @@ class PollError(Exception):
         """
 
 
-class SystemTerms(NamedTuple):
+class SystemWording(NamedTuple):
     """The wording that error messages use for one system, such as its server type and address
     scheme.
     """
@@ -68,7 +68,7 @@ class SystemTerms(NamedTuple):
         return f"{'an' if self.server[0].lower() in 'aeiou' else 'a'} {self.server}"
 
 
-def kind_of_errno(code: int) -> PollErrorKind:
+def classify_errno(code: int) -> PollErrorKind:
     """Classify the error number of a failed socket operation."""
     if code == errno.ECONNREFUSED:
         return "refused"
@@ -89,7 +89,7 @@ def describe_os_error(error: OSError | UnicodeError) -> str:
 
 
 def classify_connection_error(
-    address: str, error: Exception, terms: SystemTerms, *, connected: bool = True
+    address: str, error: Exception, terms: SystemWording, *, connected: bool = True
 ) -> PollError:
     """Convert a socket, TLS or decoding exception to a `PollError`.
 
@@ -114,6 +114,6 @@ def classify_connection_error(
     if isinstance(error, UnicodeError):
         return PollError("unreachable", f"{no_server} ({describe_os_error(error)})")
     if isinstance(error, OSError) and error.errno:
-        return PollError(kind_of_errno(error.errno), f"{no_server} ({describe_os_error(error)})")
+        return PollError(classify_errno(error.errno), f"{no_server} ({describe_os_error(error)})")
     hint = f"; if it requires TLS, use {terms.scheme}s://" if terms.tls is False else ""
     return PollError("wrong-protocol", f"{address} responded, but not as {terms.a_server}{hint}")

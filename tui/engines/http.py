@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 from msgspec.json import decode
 
 from cluster.values.members import Address
-from tui.engines.errors import PollError, SystemTerms, classify_connection_error
+from tui.engines.errors import PollError, SystemWording, classify_connection_error
 
 if TYPE_CHECKING:
     from aiohttp import ClientSession
@@ -52,7 +52,7 @@ class HttpClient:
 
     def __init__(
         self,
-        terms: SystemTerms,
+        terms: SystemWording,
         allowed: Iterable[str],
         tls: ssl.SSLContext | None = None,
         basic_auth: tuple[str, str] | None = None,
@@ -176,7 +176,7 @@ def _rejected_password(address: Address) -> PollError:
     return PollError("auth", f"{address} rejected the user name or password")
 
 
-def classify_http_error(address: Address, error: Exception, terms: SystemTerms) -> PollError:
+def classify_http_error(address: Address, error: Exception, terms: SystemWording) -> PollError:
     """Convert an exception of aiohttp or the operating system to a `PollError`."""
     import aiohttp
 

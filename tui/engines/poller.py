@@ -152,7 +152,7 @@ class Endpoint(Generic[Reply]):
             self._started_at = inf
             self._timeout.reschedule(asyncio.get_running_loop().time() + seconds)
 
-    def prioritize(self) -> None:
+    def move_to_queue_front(self) -> None:
         """Move the endpoint to the front of the round-robin polling queue."""
         self._polled_at = -inf
 
@@ -201,7 +201,7 @@ class Poller(Generic[Reply]):
 
     # --- Pace --------------------------------------------------------------------------------------
 
-    def stay_fast(self, seconds: float | None = None) -> None:
+    def extend_fast_polling(self, seconds: float | None = None) -> None:
         """Keep polling at the fast interval for at least `seconds` (default:
         `Schedule.fast_for_s`).
         """
@@ -209,11 +209,11 @@ class Poller(Generic[Reply]):
         self._fast_until = max(self._fast_until, _now() + seconds)
 
     @property
-    def is_slow(self) -> bool:
+    def is_polling_slowly(self) -> bool:
         """Return whether the next poll runs at the slow interval."""
         return self._sample_next
 
-    def include_all(self) -> None:
+    def poll_all_primaries_next(self) -> None:
         """Make the next poll include all primary nodes, even if they are currently polled in
         round-robin order.
         """
@@ -221,7 +221,7 @@ class Poller(Generic[Reply]):
 
     def wake(self) -> None:
         """Start fast polling without waiting for the end of the slow interval."""
-        self.stay_fast()
+        self.extend_fast_polling()
         self._woken.set()
 
     async def wait(self) -> None:
@@ -246,12 +246,12 @@ class Poller(Generic[Reply]):
         self.sampling, self._sample_next = self._sample_next, False
         responded: set[Endpoint[Reply]] = set()
         if self.sampling:
-            sample = self._sample()
+            sample = self._select_slow_poll_endpoints()
             others = [
                 e for e in self.endpoints if self._include_all and e.primary and e not in sample
             ]
             turns = {e: e._polled_at for e in others if self._is_due(e)}
-            await self._run_round([*sample, *turns, *self._secondaries()], responded)
+            await self._run_round([*sample, *turns, *self._secondary_endpoints()], responded)
             # A node that was polled out of turn keeps its turn, so that its metrics stay regular.
             for endpoint, polled_at in turns.items():
                 endpoint._polled_at = polled_at
@@ -261,14 +261,14 @@ class Poller(Generic[Reply]):
             polled: set[Endpoint[Reply]] = set()
             for number in range(self.schedule.discovery_rounds):
                 due = [e for e in self.endpoints if e.primary]
-                due += self._secondaries() if not (number and self.polls) else []
+                due += self._secondary_endpoints() if not (number and self.polls) else []
                 due = [e for e in due if self._is_due(e) and (e not in polled or e._backoff == 0)]
                 if number and not due:
                     break
                 polled.update(due)
                 await self._run_round(due, responded)
         if self.changed and self.polls:
-            self.stay_fast()
+            self.extend_fast_polling()
         self.polls, self._include_all = self.polls + 1, False
         return [e for e in self.endpoints if e in responded and e.error is None]
 
@@ -282,7 +282,7 @@ class Poller(Generic[Reply]):
         delay_s = min(self.schedule.retry_s * endpoint._backoff, self.schedule.retry_max_s)
         return endpoint.error.retry and _now() >= endpoint._failed_at + delay_s
 
-    def _sample(self) -> list[Endpoint[Reply]]:
+    def _select_slow_poll_endpoints(self) -> list[Endpoint[Reply]]:
         """Select the nodes for a poll at the slow interval.
 
         Return the working nodes that are next in round-robin order, and the failed nodes that are
@@ -298,7 +298,7 @@ class Poller(Generic[Reply]):
         count = max(1, int(count), sum(e._polled_at < missed_at for e in working))
         return [*working[:count], *(e for e in due if e.error is not None)]
 
-    def _secondaries(self) -> list[Endpoint[Reply]]:
+    def _secondary_endpoints(self) -> list[Endpoint[Reply]]:
         count = self.schedule.secondaries_per_poll
         due = [e for e in self.endpoints if count and not e.primary and self._is_due(e)]
         return sorted(due, key=lambda e: e._polled_at)[:count] if self.polls else due
@@ -329,8 +329,8 @@ class Poller(Generic[Reply]):
                 responded.add(endpoint)
         if changed:
             self.changed = True
-            self._discover()
-            self._choose_primaries()
+            self._sync_discovered_endpoints()
+            self._promote_secondaries()
 
     async def _wait_for_first_replies(self, tasks: list[asyncio.Task[Reply | PollError]]) -> None:
         """Wait until the requests of the first poll have finished or are overdue.
@@ -385,7 +385,7 @@ class Poller(Generic[Reply]):
             return False
         if waited_s <= limit_s:
             if waited_s > limit_s / 3:  # The node might have just been paused.
-                self.stay_fast(self.schedule.slow_s)
+                self.extend_fast_polling(self.schedule.slow_s)
             return False
         endpoint.error = self._plugin.classify(endpoint, TimeoutError())
         return True
@@ -423,7 +423,7 @@ class Poller(Generic[Reply]):
 
     # --- Discovery ---------------------------------------------------------------------------------
 
-    def _discover(self) -> None:
+    def _sync_discovered_endpoints(self) -> None:
         """Add an endpoint for each newly discovered member, and remove the endpoints of failed
         nodes that no peer lists any longer.
         """
@@ -467,7 +467,7 @@ class Poller(Generic[Reply]):
             for seen in self._announced.values():
                 seen -= {entry for entry in seen if not addresses.isdisjoint(entry)}
 
-    def _choose_primaries(self) -> None:
+    def _promote_secondaries(self) -> None:
         """Promote secondary endpoints to primary until there are enough working primary endpoints."""
         size = len(self.endpoints)
         wanted = size if size**2 <= self.schedule.view_entries_max else LARGE_CLUSTER_PRIMARIES

@@ -30,7 +30,7 @@ class EventTopic(NamedTuple):
     amount: int = 0
 
 
-def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
+def classify_event(fact: Fact, reporter: NodeView | None) -> EventTopic:
     """Classify an event for the event log: return its kind and the node that it is about.
 
     The kind defaults to the event's type tag. `reporter` is the state of the reporting node before
@@ -39,7 +39,7 @@ def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
     payload = fact.payload
     match payload:
         case MemberChanged():
-            return EventTopic(_membership_kind(payload, reporter), payload.claim.name)
+            return EventTopic(_membership_event_kind(payload, reporter), payload.claim.name)
         case SuspicionRaised():
             return EventTopic("suspect", payload.subject)
         case SuspicionConfirmed():
@@ -66,7 +66,7 @@ def event_topic(fact: Fact, reporter: NodeView | None) -> EventTopic:
             return EventTopic(str(payload.__struct_config__.tag))
 
 
-def _membership_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
+def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
     claim = payload.claim
     match claim.state:
         case MemberState.ALIVE:

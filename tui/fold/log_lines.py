@@ -62,7 +62,7 @@ from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, observation_phrase
 from tui.status.state.legacy_findings import upgrade
 from tui.status.state.system import traits_of
-from tui.status.text.event_log import WAYS, fault_sentence, own_fault_text, slots_phrase
+from tui.status.text.event_log import WAYS, fault_sentence, slots_phrase, transport_fault_text
 from tui.status.text.external_systems import trouble_text
 from tui.status.text.finding_text import mid_sentence
 from tui.view.format import Phrase, counted, duration, joined, latency, size
@@ -131,7 +131,7 @@ def _member_alive(payload: MemberChanged, old: Belief | None, source: str) -> Ph
     return Phrase(f"marked {name} as alive again{source}", "good")
 
 
-def probe_missed(payload: ProbeMissed, *_: object) -> Phrase:
+def describe_missed_probe(payload: ProbeMissed, *_: object) -> Phrase:
     helpers = (
         f", and asked {joined(sorted(payload.asked, key=natural_order))} to try"
         if payload.asked
@@ -167,7 +167,7 @@ def suspicion_confirmed(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -
     return Phrase(f"learned that {others} also {verb} {payload.subject}", "warn")
 
 
-def health_changed(payload: HealthChanged, *_: object) -> Phrase | None:
+def describe_health_change(payload: HealthChanged, *_: object) -> Phrase | None:
     if payload.old and payload.new:
         return None
     if not payload.new:
@@ -177,7 +177,7 @@ def health_changed(payload: HealthChanged, *_: object) -> Phrase | None:
 
 def fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
     if payload.subject == fact.node:
-        return Phrase(own_fault_text(payload), "warn")
+        return Phrase(transport_fault_text(payload), "warn")
     if (
         payload.kind == "partition"
     ):  # The fact names one node of one side, and all nodes of the other.
@@ -188,7 +188,7 @@ def fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phr
     )
 
 
-def fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase:
+def describe_fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phrase:
     if payload.subject == fact.node:
         return Phrase(f"can reach {joined(payload.peers) or 'all nodes'} again", "good")
     return Phrase(fault_sentence(payload), "good")
@@ -201,7 +201,7 @@ def process_observed(payload: ProcessObserved, fact: Fact, before: ViewDraft) ->
     return Phrase(f"{payload.subject}{problem}", "warn")
 
 
-def connection_checked(payload: WindowTried, *_: object) -> Phrase | None:
+def describe_connection_check(payload: WindowTried, *_: object) -> Phrase | None:
     if payload.why:
         return Phrase(
             f"{payload.subject} isn't serving clients: its HTTP API {payload.why}", "warn"
@@ -220,7 +220,7 @@ def workload_counted(payload: WorkloadCounted, _: Fact, before: ViewDraft) -> Ph
     return Phrase(f"The audit read back all {payload.audited:,} acknowledged writes", "good")
 
 
-def ring_changed(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
+def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
     if payload.ring.led:
         return slots_phrase(
             before.incident_log.lives.node(fact.node).table, payload.ring, fact.node
@@ -233,7 +233,7 @@ def ring_changed(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
     return Phrase(text)
 
 
-def drain_progressed(payload: DrainProgressed, *_: object) -> Phrase:
+def describe_drain_progress(payload: DrainProgressed, *_: object) -> Phrase:
     drain = payload.row
     text = "is draining before it leaves" if drain.leaving else "is draining"
     if drain.partitions:
@@ -243,7 +243,7 @@ def drain_progressed(payload: DrainProgressed, *_: object) -> Phrase:
     return Phrase(f"{text}, waiting for {drain.waiting_on}" if drain.waiting_on else text)
 
 
-def drain_ended(payload: DrainEnded, *_: object) -> Phrase:
+def describe_drain_end(payload: DrainEnded, *_: object) -> Phrase:
     drain = payload.row
     match payload.outcome:
         case "drained":
@@ -258,14 +258,14 @@ def drain_ended(payload: DrainEnded, *_: object) -> Phrase:
             return Phrase("owns partitions again")
 
 
-def hint_stored(payload: HintStored, *_: object) -> Phrase | None:
+def describe_hint_stored(payload: HintStored, *_: object) -> Phrase | None:
     if payload.depth not in (1, 10, 100, 1_000, 10_000):
         return None
     total = f" ({payload.depth:,} in total)" if payload.depth > 1 else ""
     return Phrase(f"stored a hint for {payload.target}: {payload.key}{total}")
 
 
-def hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
+def describe_hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
     hints = "hint" if payload.delivered == 1 else f"{payload.delivered:,} hints"
     if payload.delivered and not payload.remaining:
         return Phrase(f"delivered its last {hints} to {payload.target}", "good")
@@ -274,7 +274,7 @@ def hints_delivered(payload: HintsDelivered, *_: object) -> Phrase | None:
     return Phrase(f"delivered {hints} to {payload.target}, {payload.remaining:,} left")
 
 
-def hints_handed_over(payload: HintsHandedOver, *_: object) -> Phrase | None:
+def describe_hints_handed_over(payload: HintsHandedOver, *_: object) -> Phrase | None:
     if payload.remaining or not payload.count:
         return None
     return Phrase(f"transferred its last hints for {payload.target} to other nodes", "good")
@@ -294,7 +294,7 @@ def operation_finished(payload: OperationFinished, fact: Fact, before: ViewDraft
     return Phrase(f"{failed} one write attempt: {payload.key} ({outcome}{acks})", "warn")
 
 
-def tree_compared(payload: TreeCompared, *_: object) -> Phrase | None:
+def describe_merkle_comparison(payload: TreeCompared, *_: object) -> Phrase | None:
     if payload.keys_repaired:
         keys = counted(payload.keys_repaired, "key")
         return Phrase(f"repaired {keys} by anti-entropy with {payload.peer}", "warn")
@@ -305,14 +305,14 @@ def tree_compared(payload: TreeCompared, *_: object) -> Phrase | None:
     )
 
 
-def tree_rebuilt(payload: TreeRebuilt, *_: object) -> Phrase | None:
+def describe_merkle_rebuild(payload: TreeRebuilt, *_: object) -> Phrase | None:
     if not payload.corrected_leaves:
         return None
     leaves = counted(payload.corrected_leaves, "leaf", "leaves")
     return Phrase(f"rebuilt its Merkle tree: {leaves} didn't match the data on disk", "bad")
 
 
-def record_corrupted(payload: RecordCorrupted, *_: object) -> Phrase:
+def describe_corrupt_record(payload: RecordCorrupted, *_: object) -> Phrase:
     records = counted(payload.count, f"corrupt {payload.what} record")
     return Phrase(f"found {records} on its disk", "bad")
 
@@ -322,14 +322,14 @@ def copies_dropped(payload: CopiesDropped, *_: object) -> Phrase:
     return Phrase(f"deleted {keys} of partition {payload.partition}, which it no longer owns")
 
 
-def hints_expired(payload: HintsExpired, *_: object) -> Phrase:
+def describe_hints_expired(payload: HintsExpired, *_: object) -> Phrase:
     hints = counted(payload.count, "expired hint")
     return Phrase(
         f"dropped {hints} for {payload.target}, leaving the repair to anti-entropy", "bad"
     )
 
 
-def node_started(payload: NodeStarted, *_: object) -> Phrase:
+def describe_node_start(payload: NodeStarted, *_: object) -> Phrase:
     restored = (
         f", {counted(payload.restored_keys, 'key')} loaded from disk"
         if payload.restored_keys
@@ -338,13 +338,13 @@ def node_started(payload: NodeStarted, *_: object) -> Phrase:
     return Phrase(f"started (process {payload.pid}{restored})", "good")
 
 
-def stall_noticed(payload: StallNoticed, *_: object) -> Phrase | None:
+def describe_stall(payload: StallNoticed, *_: object) -> Phrase | None:
     if payload.late_us < QUIET_STALL_US:
         return None
     return Phrase(f"stalled for {duration(payload.late_us)}", "warn")
 
 
-def facts_lost(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase | None:
+def describe_lost_facts(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase | None:
     if not payload.count:
         return None
     if fact.node in (LAB, OBSERVER):
@@ -352,7 +352,7 @@ def facts_lost(payload: FactsLost, fact: Fact, _: ViewDraft) -> Phrase | None:
     return Phrase(f"reported {counted(payload.count, 'fact')} that the dashboard missed", "warn")
 
 
-def kind_unknown(payload: KindUnknown, *_: object) -> Phrase:
+def describe_unknown_kind(payload: KindUnknown, *_: object) -> Phrase:
     kind = f"kind {payload.kind}" if payload.kind else "an unnamed kind"
     return Phrase(f"reported a fact of {kind}, which this version doesn't support", "muted")
 
@@ -364,7 +364,7 @@ def _has_legacy_explanation(payload: MessageDropped) -> bool:
     return " " in payload.detail
 
 
-def message_dropped(payload: MessageDropped, *_: object) -> Phrase | None:
+def describe_dropped_message(payload: MessageDropped, *_: object) -> Phrase | None:
     if payload.reason in ("cut", "loss"):
         return None
     if payload.reason == "foreign" and (payload.code or _has_legacy_explanation(payload)):
@@ -372,12 +372,12 @@ def message_dropped(payload: MessageDropped, *_: object) -> Phrase | None:
     return Phrase(f"dropped a message from {payload.peer}: {payload.reason}", "warn")
 
 
-def messages_missed(payload: MessagesMissed, *_: object) -> Phrase:
+def describe_missed_messages(payload: MessagesMissed, *_: object) -> Phrase:
     count = counted(payload.count, "message")
     return Phrase(f"missed {count} from {payload.origin} that can't be recovered", "bad")
 
 
-def topic_published(payload: TopicPublished, *_: object) -> Phrase | None:
+def describe_topic_publish(payload: TopicPublished, *_: object) -> Phrase | None:
     """Return the log line for a published message that was sent directly to each subscriber. Return
     None for a message that was broadcast.
     """
@@ -391,7 +391,7 @@ def topic_published(payload: TopicPublished, *_: object) -> Phrase | None:
     return Phrase(f"published to {subscribers} of {payload.topic} separately: {sent} on the wire")
 
 
-def topic_delivered(payload: TopicDelivered, *_: object) -> Phrase | None:
+def describe_topic_delivery(payload: TopicDelivered, *_: object) -> Phrase | None:
     """Return the log line for a message that was recovered after the broadcast tree failed to
     deliver it.
     """
@@ -402,31 +402,31 @@ def topic_delivered(payload: TopicDelivered, *_: object) -> Phrase | None:
     )
 
 
-def flow_started(payload: FlowStarted, *_: object) -> Phrase:
+def describe_flow_start(payload: FlowStarted, *_: object) -> Phrase:
     return Phrase(
         f"started {', '.join(payload.stages)} of flow {payload.flow} ({WAYS[payload.way]})", "good"
     )
 
 
-def flow_stopped(payload: FlowStopped, *_: object) -> Phrase:
+def describe_flow_stop(payload: FlowStopped, *_: object) -> Phrase:
     queued = sum(stage.queue for stage in payload.rows)
     dropped = f", dropping {counted(queued, 'queued item')}" if queued else ""
     return Phrase(f"stopped flow {payload.flow}{dropped}", "warn" if queued else "plain")
 
 
-def flow_overflowed(payload: FlowOverflowed, *_: object) -> Phrase:
+def describe_flow_overflow(payload: FlowOverflowed, *_: object) -> Phrase:
     full = f"{payload.stage} of flow {payload.flow} is full ({payload.limit:,})"
     return Phrase(f"is rejecting items: {full}", "warn")
 
 
-def flow_lost(payload: FlowLost, *_: object) -> Phrase:
+def describe_flow_loss(payload: FlowLost, *_: object) -> Phrase:
     route = f"of flow {payload.flow} that {payload.stage} sent to {payload.to}"
     if payload.count < 0:
         return Phrase(f"recovered {counted(-payload.count, 'item')} {route}")
     return Phrase(f"lost {counted(payload.count, 'item')} {route}", "bad")
 
 
-def master_chosen(payload: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
+def describe_master_chosen(payload: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
     text = f"follows {payload.master}" if payload.master else "has no master"
     if payload.master == fact.node:
         text = "considers itself the master"
@@ -434,20 +434,20 @@ def master_chosen(payload: MasterChosen, fact: Fact, _: ViewDraft) -> Phrase:
     return Phrase(f"{text}{in_term}: {payload.why}", "plain" if payload.master else "warn")
 
 
-def term_refused(payload: TermRefused, *_: object) -> Phrase:
+def describe_term_rejection(payload: TermRefused, *_: object) -> Phrase:
     return Phrase(
         f"rejected a write from {payload.master}: term {payload.term} is older than {payload.promised}"
     )
 
 
-def writes_discarded(payload: WritesDiscarded, *_: object) -> Phrase:
+def describe_discarded_writes(payload: WritesDiscarded, *_: object) -> Phrase:
     writes = counted(payload.count, "write")
     return Phrase(
         f"discarded {writes} that it accepted as master, to follow {payload.master}", "bad"
     )
 
 
-def name_claimed(payload: NameClaimed, *_: object) -> Phrase:
+def describe_name_claim(payload: NameClaimed, *_: object) -> Phrase:
     above = (
         f", above {payload.previous_token.node}'s {payload.previous_token.number}"
         if payload.previous_token.number
@@ -456,7 +456,7 @@ def name_claimed(payload: NameClaimed, *_: object) -> Phrase:
     return Phrase(f"claimed {payload.room} with token {payload.token.number}{above}")
 
 
-def name_fenced(payload: NameFenced, *_: object) -> Phrase:
+def describe_name_fenced(payload: NameFenced, *_: object) -> Phrase:
     holder = (
         f" of {payload.by.node}" if payload.by.node else ""
     )  # A node might remember only the number.
@@ -464,7 +464,7 @@ def name_fenced(payload: NameFenced, *_: object) -> Phrase:
     return Phrase(f"is fenced off from {payload.room}: {newer}", "warn")
 
 
-def room_started(payload: RoomStarted, *_: object) -> Phrase:
+def describe_room_start(payload: RoomStarted, *_: object) -> Phrase:
     room, took = payload.room, latency(payload.took_us)
     state = f"{size(payload.bytes)} of state" if payload.bytes else "no state"
     match payload.why:
@@ -483,7 +483,7 @@ def room_started(payload: RoomStarted, *_: object) -> Phrase:
     return Phrase(text, "good")
 
 
-def room_exited(payload: RoomExited, *_: object) -> Phrase:
+def describe_room_exit(payload: RoomExited, *_: object) -> Phrase:
     room, detail = payload.room, f": {payload.detail}" if payload.detail else ""
     match payload.why:
         case "closed":
@@ -500,14 +500,14 @@ def room_exited(payload: RoomExited, *_: object) -> Phrase:
             return Phrase(f"stopped restarting {room}{detail}", "bad")
 
 
-def room_moved(payload: RoomMoved, *_: object) -> Phrase:
+def describe_room_move(payload: RoomMoved, *_: object) -> Phrase:
     forwarded = f", {counted(payload.waited, 'message')} forwarded" if payload.waited else ""
     return Phrase(
         f"moved {payload.room} to {payload.to}: {latency(payload.lost_us)} of downtime{forwarded}"
     )
 
 
-def supervisor_escalated(payload: SupervisorEscalated, *_: object) -> Phrase:
+def describe_supervisor_escalation(payload: SupervisorEscalated, *_: object) -> Phrase:
     crashes = (
         f"{counted(payload.restarts, 'crash', 'crashes')} within {duration(payload.window_us)}"
     )
@@ -519,7 +519,7 @@ def supervisor_escalated(payload: SupervisorEscalated, *_: object) -> Phrase:
     return Phrase(f"restarted the supervisor of {payload.room} and its {rooms}: {crashes}", "bad")
 
 
-def room_counted(payload: RoomCounted, *_: object) -> Phrase:
+def describe_room_counts(payload: RoomCounted, *_: object) -> Phrase:
     text = f"{payload.room} has {payload.held} of the {payload.acknowledged} answers that it acknowledged"
     return Phrase(text, "good" if payload.held >= payload.acknowledged else "bad")
 

@@ -46,7 +46,7 @@ OTHER_SECRETS_MAX: Final = 64
 NEW_BELIEF = Belief(MemberState.ALIVE, 0, 0, 0, NodeId(""), "boot", NodeId(""))
 
 
-def restarted_row(node: NodeView, epoch: int) -> NodeView:
+def reset_after_restart(node: NodeView, epoch: int) -> NodeView:
     """Return a fresh view for a restarted node, without the state from before the restart."""
     return NodeView(
         name=node.name,
@@ -74,7 +74,7 @@ def started(node: NodeView, fact: Fact, payload: NodeStarted) -> NodeView:
     )
 
 
-def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
+def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
     beliefs: dict[NodeId, Belief] = {}
     heard: dict[NodeId, int] = {}
     departed = False
@@ -144,7 +144,7 @@ def snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
     )
 
 
-def message_dropped(node: NodeView, fact: Fact, payload: MessageDropped) -> NodeView:
+def apply_dropped_message(node: NodeView, fact: Fact, payload: MessageDropped) -> NodeView:
     if not payload.other_secret:
         return node
     latest = [item for item in node.other_secrets.items() if item[0] != payload.peer]
@@ -152,7 +152,7 @@ def message_dropped(node: NodeView, fact: Fact, payload: MessageDropped) -> Node
     return replace(node, other_secrets=dict(latest))
 
 
-def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
+def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
     sample = Sample(
         at=fact.at,
         interval_us=payload.interval_us,
@@ -207,7 +207,7 @@ def pulse(node: NodeView, fact: Fact, payload: PulseReported) -> NodeView:
     )
 
 
-def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeView:
+def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeView:
     claim = payload.claim
     if claim.name == node.name:
         return replace(node, departed=claim.state is MemberState.LEFT)
@@ -231,7 +231,7 @@ def member_changed(node: NodeView, fact: Fact, payload: MemberChanged) -> NodeVi
     return replace(node, opinions={**node.opinions, claim.name: new})
 
 
-def suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> NodeView:
+def apply_suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> NodeView:
     old = node.opinions.get(payload.subject, NEW_BELIEF)
     known = old.state is MemberState.SUSPECT and old.epoch == payload.subject_epoch
     new = replace(
@@ -247,7 +247,7 @@ def suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> No
     return replace(node, opinions={**node.opinions, payload.subject: new})
 
 
-def suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) -> NodeView:
+def apply_suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) -> NodeView:
     belief = node.opinions.get(payload.subject)
     if belief is None or belief.state is not MemberState.SUSPECT:
         return node
@@ -255,11 +255,11 @@ def suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) ->
     return replace(node, opinions={**node.opinions, payload.subject: new})
 
 
-def ring_changed(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
+def apply_ring_change(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
     if payload.ring.undivided:
         return node
-    gained = _owned(payload.ring, node.name) - _owned(node.ring, node.name)
-    waiting = {*node.receiving_partitions, *gained} & _owned(payload.ring, node.name)
+    gained = _owned_partitions(payload.ring, node.name) - _owned_partitions(node.ring, node.name)
+    waiting = {*node.receiving_partitions, *gained} & _owned_partitions(payload.ring, node.name)
     if not payload.gained:
         waiting &= set(node.receiving_partitions)
     return replace(
@@ -271,7 +271,7 @@ def ring_changed(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
     )
 
 
-def partition_filled(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
+def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
     if not payload.remaining:
         return replace(node, receiving=0, receiving_partitions=(), waiting_on="", transfers={})
     return replace(
@@ -292,7 +292,7 @@ Transferring = (
 )
 
 
-def transfer_changed(node: NodeView, _: Fact, payload: Transferring) -> NodeView:
+def apply_transfer_progress(node: NodeView, _: Fact, payload: Transferring) -> NodeView:
     partition = payload.partition
     old = node.transfers.get(partition)
     if old is None:
@@ -324,14 +324,14 @@ def transfer_changed(node: NodeView, _: Fact, payload: Transferring) -> NodeView
     return replace(node, transfers={**node.transfers, partition: new})
 
 
-def _owned(ring: RingTable | None, name: NodeId) -> set[int]:
+def _owned_partitions(ring: RingTable | None, name: NodeId) -> set[int]:
     if ring is None or name not in ring.members:
         return set()
     index = ring.members.index(name)
     return {partition for partition, owners in enumerate(ring.owners) if index in owners}
 
 
-def hints_changed(
+def apply_hint_change(
     node: NodeView, fact: Fact, payload: HintStored | HintsDelivered | HintsHandedOver
 ) -> NodeView:
     depth = payload.depth if isinstance(payload, HintStored) else payload.remaining
@@ -342,7 +342,7 @@ def hints_changed(
     return replace(node, hints=tuple(sorted(others, key=lambda d: d.target)))
 
 
-def tree_compared(node: NodeView, fact: Fact, payload: TreeCompared) -> NodeView:
+def apply_merkle_comparison(node: NodeView, fact: Fact, payload: TreeCompared) -> NodeView:
     others = [comparison for comparison in node.trees if comparison.peer != payload.peer]
     old = next((comparison for comparison in node.trees if comparison.peer == payload.peer), None)
     shared = old.shared if old is not None else payload.partitions
@@ -350,19 +350,19 @@ def tree_compared(node: NodeView, fact: Fact, payload: TreeCompared) -> NodeView
     return replace(node, trees=tuple(sorted(others, key=lambda comparison: comparison.peer)))
 
 
-def fault_injected(node: NodeView, _: Fact, payload: FaultInjected) -> NodeView:
+def apply_fault_injected(node: NodeView, _: Fact, payload: FaultInjected) -> NodeView:
     """Add the description of an injected network fault to the node's view."""
     description = f"{payload.kind} {' '.join(payload.peers) or payload.detail}".strip()
     return node if description in node.faults else replace(node, faults=(*node.faults, description))
 
 
-def fault_healed(node: NodeView, _: Fact, payload: FaultHealed) -> NodeView:
+def apply_fault_healed(node: NodeView, _: Fact, payload: FaultHealed) -> NodeView:
     heals_all = payload.kind == "heal"
     kept = () if heals_all else tuple(f for f in node.faults if not f.startswith(payload.kind))
     return replace(node, faults=kept)
 
 
-class LastSeen:
+class LastSeenTracker:
     """Collects the times at which nodes last reported and last heard from their peers.
 
     Most facts are messages, and rebuilding a row for each would take a third of the fold's time.

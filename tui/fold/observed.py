@@ -28,7 +28,7 @@ Observation = (
 )
 
 
-def observed_after(state: ObservedState, payload: Observation) -> ObservedState:
+def apply_observation(state: ObservedState, payload: Observation) -> ObservedState:
     """Return the state after one fact."""
     match payload:
         case GroupsObserved():

@@ -1,6 +1,6 @@
 """Counts the nodes' opinions of each member while facts are folded.
 
-`OpinionCounts` computes the same results as `tui.status.state.agreement`, but incrementally. Scanning
+`MemberStateCounts` computes the same results as `tui.status.state.agreement`, but incrementally. Scanning
 the whole membership matrix after each fact takes seconds with hundreds of nodes. A fact changes
 one cell or one row, and `NodeRows` records which rows were written. Only a column that some
 observers lack is evaluated in full. A poll of 200 observers and 300 members, of which 12 join or
@@ -44,7 +44,7 @@ class NodeRows(dict[NodeId, NodeView]):
         super().__setitem__(name, row)
 
 
-class OpinionCounts:
+class MemberStateCounts:
     """Counts how many live nodes see each member in each state. The counts are computed on demand
     during one call of `fold`.
     """
@@ -88,14 +88,14 @@ class OpinionCounts:
             elif name in self._live:
                 self._remove_observer(name, changed)
             if name not in self._columns:
-                self._columns[name] = self._count_column(name)
+                self._columns[name] = self._recount_member_states(name)
                 changed.add(name)
         self._rows.written = set()
         if at > self._silent_at:
             last = min((rows[name].reported_at for name in self._live), default=at)
             self._silent_at = last + RECENT_US
         for name in changed:
-            self._classify_column(name)
+            self._update_member_flags(name)
 
     @property
     def outcasts(self) -> frozenset[NodeId]:
@@ -104,7 +104,7 @@ class OpinionCounts:
         return frozenset(accused) if len(accused) < len(self._live) else frozenset()
 
     @property
-    def dissent(self) -> bool:
+    def has_disagreement(self) -> bool:
         """Whether any reporting node disagrees with the majority about the state of a member."""
         if self._dissenting:
             return True
@@ -126,10 +126,10 @@ class OpinionCounts:
     def split(self) -> bool:
         """Whether the cluster is split into two or more groups, as in `agreement.divided`."""
         if self._split is None:
-            self._split = self._divided()
+            self._split = self._compute_is_split()
         return self._split
 
-    def _divided(self) -> bool:
+    def _compute_is_split(self) -> bool:
         rows = self._rows
         if not any(
             a in considered_dead_by(rows, b, (a,)) and b in considered_dead_by(rows, a, (b,))
@@ -159,15 +159,15 @@ class OpinionCounts:
             self._epochs[name] = row.epoch
             self._split = None
         self._live[name] = row.opinions
-        self._count_changes(name, before, row.opinions, changed)
+        self._apply_member_list_diff(name, before, row.opinions, changed)
 
     def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
-        self._count_changes(name, self._live[name], NOTHING, changed)
+        self._apply_member_list_diff(name, self._live[name], NOTHING, changed)
         del self._live[name], self._dead[name], self._epochs[name]
         changed.update(self._columns)
         self._split = None
 
-    def _count_changes(
+    def _apply_member_list_diff(
         self,
         observer: NodeId,
         before: Mapping[NodeId, Belief],
@@ -182,7 +182,7 @@ class OpinionCounts:
             column = self._columns.get(name)
             if column is not None:
                 if old is not None:
-                    _decrement(column, (old.epoch, old.state))
+                    _decrement_count(column, (old.epoch, old.state))
                 if new is not None:
                     column[new.epoch, new.state] += 1
                 changed.add(name)
@@ -206,12 +206,12 @@ class OpinionCounts:
 
     # --- Columns ---------------------------------------------------------------------------------
 
-    def _count_column(self, name: NodeId) -> Counter[Value]:
+    def _recount_member_states(self, name: NodeId) -> Counter[Value]:
         """Recount how many live nodes see a member in each state."""
         beliefs = (row.get(name) for row in self._live.values())
         return Counter([(b.epoch, b.state) for b in beliefs if b is not None])
 
-    def _classify_column(self, name: NodeId) -> None:
+    def _update_member_flags(self, name: NodeId) -> None:
         """Recompute three flags for one member: the nodes disagree about its state, most nodes
         consider it suspect or dead, and some nodes don't know it.
         """
@@ -231,9 +231,9 @@ class OpinionCounts:
         (self._accused.add if 2 * accusers > voters else self._accused.discard)(name)
 
 
-def _decrement(column: Counter[Value], value: Value) -> None:
-    left = column[value] - 1
+def _decrement_count(counts: Counter[Value], value: Value) -> None:
+    left = counts[value] - 1
     if left:
-        column[value] = left
+        counts[value] = left
     else:
-        del column[value]
+        del counts[value]

@@ -21,14 +21,14 @@ from tui.view.model import (
     TOPICS_SEEN_MAX,
     Broadcast,
     Broadcasts,
-    FlowDepth,
     FlowStage,
     FlowView,
     Leg,
+    StageQueueLengths,
 )
 
 
-def flows_after(
+def apply_flow_event(
     flows: dict[str, FlowView], fact: Fact, payload: FlowStarted | FlowStopped | FlowMeasured
 ) -> dict[str, FlowView]:
     """Apply a start, stop or measurement event to the known stream pipelines, and return the
@@ -44,11 +44,11 @@ def flows_after(
         case FlowStopped(flow, rows):
             new = old or FlowView(flow)
             stages = {row.index: _stage(new, fact, row, ended=True) for row in rows}
-            new = replace(new, stages=_in_order(new.stages | stages))
+            new = replace(new, stages=_sort_stages_by_index(new.stages | stages))
         case FlowMeasured(flow, way, _, rows):
             new = old if old is not None and old.running else FlowView(flow, way)
             stages = {row.index: _stage(new, fact, row, ended=False) for row in rows}
-            new = replace(new, way=way, stages=_in_order(new.stages | stages))
+            new = replace(new, way=way, stages=_sort_stages_by_index(new.stages | stages))
     flows = flows | {payload.flow: replace(new, at=max(new.at, fact.at))}
     if len(flows) > FLOWS_MAX:
         oldest = min(flows.values(), key=lambda f: (f.running, f.at, f.name))
@@ -56,13 +56,13 @@ def flows_after(
     return {name: flows[name] for name in sorted(flows)}
 
 
-def _in_order(stages: dict[int, FlowStage]) -> dict[int, FlowStage]:
+def _sort_stages_by_index(stages: dict[int, FlowStage]) -> dict[int, FlowStage]:
     return {index: stages[index] for index in sorted(stages)}
 
 
 def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
     previous = flow.stages.get(row.index)
-    depth = FlowDepth(fact.at, row.queue, row.waiting)
+    depth = StageQueueLengths(fact.at, row.queue, row.waiting)
     if previous is None or (previous.node, previous.epoch) != (fact.node, fact.epoch):
         return FlowStage(fact.node, fact.epoch, row, fact.at, ended, history=(depth,))
     span = fact.at - previous.at
@@ -86,7 +86,7 @@ def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowSta
 # --- Topics ----------------------------------------------------------------------------------------
 
 
-def broadcasts_after(
+def apply_broadcast_event(
     previous: Broadcasts, fact: Fact, payload: TopicPublished | TopicDelivered
 ) -> Broadcasts:
     """Record a publish or delivery event in the route that a broadcast took through the cluster.
@@ -101,7 +101,7 @@ def broadcasts_after(
     return previous if broadcast is None else _with_broadcast(previous, broadcast)
 
 
-def _identity(broadcast: Broadcast) -> tuple[str, int, int, int]:
+def _broadcast_key(broadcast: Broadcast) -> tuple[str, int, int, int]:
     """Return a key that identifies a broadcast within its topic. A message that was sent directly
     to each subscriber has no sequence number, so its send time is used.
     """
@@ -109,9 +109,9 @@ def _identity(broadcast: Broadcast) -> tuple[str, int, int, int]:
     return broadcast.origin, broadcast.epoch, broadcast.number, sent_at
 
 
-def _find(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | None:
-    name = _identity(wanted)
-    return next((b for b in broadcasts.get(wanted.topic, ()) if _identity(b) == name), None)
+def _find_broadcast(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | None:
+    name = _broadcast_key(wanted)
+    return next((b for b in broadcasts.get(wanted.topic, ()) if _broadcast_key(b) == name), None)
 
 
 def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
@@ -126,14 +126,14 @@ def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> B
         origin_reported=True,
         direct_messages=payload.direct_copies,
     )
-    old = _find(broadcasts, new)
+    old = _find_broadcast(broadcasts, new)
     return new if old is None else replace(new, legs=old.legs)
 
 
 def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> Broadcast | None:
     at = fact.at - payload.took_us
     new = Broadcast(payload.topic, payload.origin, payload.epoch, payload.number, at)
-    old = _find(broadcasts, new)
+    old = _find_broadcast(broadcasts, new)
     if old is None and payload.recovered:
         return None
     broadcast = old or new
@@ -155,9 +155,9 @@ def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> B
 
 def _with_broadcast(broadcasts: Broadcasts, broadcast: Broadcast) -> Broadcasts:
     changed = dict(broadcasts)
-    name = _identity(broadcast)
-    kept = [item for item in changed.pop(broadcast.topic, ()) if _identity(item) != name]
-    kept = sorted([*kept, broadcast], key=lambda item: (item.at, _identity(item)))
+    name = _broadcast_key(broadcast)
+    kept = [item for item in changed.pop(broadcast.topic, ()) if _broadcast_key(item) != name]
+    kept = sorted([*kept, broadcast], key=lambda item: (item.at, _broadcast_key(item)))
     changed[broadcast.topic] = tuple(kept[-BROADCASTS_MAX:])
     while len(changed) > TOPICS_SEEN_MAX:
         del changed[next(iter(changed))]

@@ -18,7 +18,7 @@ from tui.recording.rec_format import (
 )
 from tui.recording.timeline import FactTimeline, read_view
 from tui.view.model import ClusterView
-from tui.view.pack import ChunkFacts, unpack
+from tui.view.pack import ChunkFacts, unpack_facts
 
 BUFFER_US: Final = 15 * 60_000_000
 """Microseconds of history that a live dashboard keeps."""
@@ -94,9 +94,9 @@ class LiveBuffer(FactTimeline):
             self.starts.append(chunker.count - len(chunker.facts))
             self.times.append(chunker.times[0])
         self.count, self.end_us = chunker.count, chunker.seen
-        self._evict()
+        self._evict_oldest()
 
-    def pieces(self) -> Iterator[FactChunk | PackedView | RecordedMark]:
+    def iter_records(self) -> Iterator[FactChunk | PackedView | RecordedMark]:
         """Return a snapshot of the buffered views, chunks and marks, in the order of a `.rec` file."""
         self._unindex_open_chunk()
         self._chunker.cut()
@@ -131,9 +131,9 @@ class LiveBuffer(FactTimeline):
         self.view_bytes = len(compressed.blob)
         self._bytes += self.view_bytes
         self._pending_view, self._encoded = None, b""
-        self._thin_views()
+        self._drop_excess_snapshots()
 
-    def _thin_views(self) -> None:
+    def _drop_excess_snapshots(self) -> None:
         """Discard stored cluster snapshots until the rest fit the memory limit. The most closely
         spaced snapshots are discarded first.
         """
@@ -169,7 +169,7 @@ class LiveBuffer(FactTimeline):
         insort(self.marks, mark, key=lambda each: each.t)
 
     def read_span(self, chunk: int) -> ChunkFacts:
-        return unpack(self._chunks[chunk].blob)
+        return unpack_facts(self._chunks[chunk].blob)
 
     def read_kept(self, number: int) -> ClusterView:
         if self._pending_view is not None and number == len(self._views) - 1:
@@ -187,7 +187,7 @@ class LiveBuffer(FactTimeline):
         del self.starts[len(self._chunks) :]
         del self.times[len(self._chunks) :]
 
-    def _evict(self) -> None:
+    def _evict_oldest(self) -> None:
         """Drop the oldest facts, views and marks until the buffer is within its limits."""
         views = self._views
         while len(views) > 1 and (

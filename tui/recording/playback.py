@@ -72,7 +72,9 @@ class Player(Struct, frozen=True):
         return _SPEED_LABELS[self.speed_index]
 
 
-def press(player: Player, move: Move, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+def apply_playback_command(
+    player: Player, move: Move, timeline: FactTimeline, now: int
+) -> tuple[Player, str]:
     """Apply a playback command. Return the new player and a notice for the user, which may be
     empty.
     """
@@ -84,7 +86,7 @@ def press(player: Player, move: Move, timeline: FactTimeline, now: int) -> tuple
         case "step_on" | "step_back":
             return _step(player, 1 if move == "step_on" else -1, timeline, now)
         case "next_mark":
-            return _next_mark(player, timeline)
+            return _jump_to_next_mark(player, timeline)
         case "previous_mark":
             return _previous_mark(player, timeline, now)
         case "faster" | "slower":
@@ -155,7 +157,7 @@ def _current_position(player: Player, timeline: FactTimeline, now: int) -> Timel
 
 def first_drawable_position(timeline: FactTimeline) -> TimelinePosition:
     """Return the first position at which a node has reported enough state to draw a screen."""
-    seq = timeline.opening()
+    seq = timeline.first_drawable_seq()
     return TimelinePosition(
         seq, timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
     )
@@ -186,7 +188,7 @@ def _step(player: Player, direction: int, timeline: FactTimeline, now: int) -> t
     paused = replace(player, position=position, playing=False)
     if seq > timeline.count:
         return paused, LATEST_FACT if timeline.growing else LAST
-    if seq < timeline.first or (direction < 0 and seq < timeline.opening()):
+    if seq < timeline.first or (direction < 0 and seq < timeline.first_drawable_seq()):
         return paused, EARLIEST_FACT
     t = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
     return replace(paused, position=TimelinePosition(seq, t), stepped=seq > timeline.first), ""
@@ -197,7 +199,7 @@ def _jump_to_mark(player: Player, mark: RecordedMark, timeline: FactTimeline) ->
     return replace(player, position=position, stepped=False, carry=0), mark.label
 
 
-def _next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, str]:
+def _jump_to_next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, str]:
     if player.position is None:
         return player, "No later mark. Press [ for the latest mark."
     index = bisect_right(timeline.marks, player.position.t, key=lambda mark: mark.t)
@@ -280,7 +282,7 @@ class TimelineView:
 
     def press(self, move: Move, now: int) -> str:
         """Apply a playback command, and return a notice for the user, which may be empty."""
-        self.player, notice = press(self.player, move, self.timeline, now)
+        self.player, notice = apply_playback_command(self.player, move, self.timeline, now)
         position = self.player.position
         jumped = position is not None and any(
             mark.t == position.t and mark.label == notice for mark in self.timeline.marks
@@ -303,7 +305,7 @@ class TimelineView:
         insort(
             marks,
             RecordedMark(time_us, label or "marked by hand", "user", self.timeline.count),
-            key=_mark_time,
+            key=_mark_time_us,
         )
         if self.buffer is None:
             return "Mark added. Press [ to return to it. The file is unchanged."
@@ -366,5 +368,5 @@ class TimelineView:
         )
 
 
-def _mark_time(mark: RecordedMark) -> int:
+def _mark_time_us(mark: RecordedMark) -> int:
     return mark.t

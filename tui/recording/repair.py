@@ -16,8 +16,8 @@ from tui.recording.rec_format import (
     RecordingHeader,
     RecordingIndex,
 )
-from tui.recording.scan import DamageSurvey, RecordReader, gap_facts, scan_records
-from tui.recording.writer import Writer, create
+from tui.recording.scan import RecordReader, ScanResult, gap_facts, scan_records
+from tui.recording.writer import Writer, create_locked_file
 from tui.view.format import counted
 from tui.view.pack import CODEC, pack
 
@@ -26,7 +26,7 @@ COPIES_MAX: Final = 1_000
 
 
 def write_repaired(
-    path: Path, header: RecordingHeader, records: RecordReader, scan: DamageSurvey
+    path: Path, header: RecordingHeader, records: RecordReader, scan: ScanResult
 ) -> str:
     """Replace a recording with a copy of its valid records, and return a message for the user.
 
@@ -36,7 +36,7 @@ def write_repaired(
     if path.is_symlink():  # Replace the target of a symbolic link, not the link itself.
         path = path.resolve()
     temporary = path.with_name(f"{path.name}.mending-{os.getpid()}")
-    file = create(temporary)
+    file = create_locked_file(temporary)
     try:
         with file:
             _copy_records(Writer(file, header), records, scan)
@@ -53,7 +53,7 @@ def write_repaired(
     return f"{message}; the original file was saved as {backup}" if backup else message
 
 
-def _copy_records(writer: Writer, records: RecordReader, scan: DamageSurvey) -> None:
+def _copy_records(writer: Writer, records: RecordReader, scan: ScanResult) -> None:
     for offset in scan.unsupported_offsets:
         _, _, next_offset = records.record(offset)
         writer.copy_raw_record(records.at(offset, next_offset - offset))
@@ -94,7 +94,7 @@ class RepairFailedError(Exception):
     """A repair failed and left the file unchanged. The message gives the reason and the next step."""
 
 
-def repair(path: Path) -> str:
+def repair_recording(path: Path) -> str:
     """Check every record of a recording, repair the file if necessary, and return a message for the
     user.
 

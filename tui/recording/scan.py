@@ -30,7 +30,7 @@ from tui.recording.rec_format import (
     RecordingHeader,
     RecordingIndex,
     decode_body,
-    footer,
+    encode_footer,
 )
 from tui.view.format import counted
 from tui.view.model import OBSERVER
@@ -60,7 +60,7 @@ number of missing facts.
 """
 
 
-class DamageSurvey(Struct):
+class ScanResult(Struct):
     """The result of scanning a file: its valid records in order, and the extent of any damage."""
 
     entries: list[Entry]
@@ -155,8 +155,8 @@ class RecordReader:
             offset += WINDOW_BYTES
         return self.size
 
-    def _is_valid_record(self, offset: int, length: bytes) -> bool:
-        body_bytes = int.from_bytes(length)
+    def _is_valid_record(self, offset: int, length_field: bytes) -> bool:
+        body_bytes = int.from_bytes(length_field)
         available_bytes = self.size - offset - HEAD.size
         if body_bytes > available_bytes or self._checksummed_bytes > CHECKSUMMED_BYTES_MAX:
             return False
@@ -168,17 +168,17 @@ class RecordReader:
         return True
 
 
-def scan_records(records: RecordReader) -> DamageSurvey:
+def scan_records(records: RecordReader) -> ScanResult:
     """Scan the whole file, and return its valid records and the extent of any damage."""
-    scan = DamageSurvey([], [])
-    sequencer = _Sequencer(scan)
+    scan = ScanResult([], [])
+    sequencer = _RecordSequencer(scan)
     for offset, kind, body in _iter_valid_records(records, scan):
         sequencer.take(offset, kind, body)
     return scan
 
 
 def _iter_valid_records(
-    records: RecordReader, scan: DamageSurvey
+    records: RecordReader, scan: ScanResult
 ) -> Iterator[tuple[int, str, Body | None]]:
     """Yield every valid record except footers, and count the damaged ranges in `scan`."""
     offset = len(MAGIC)
@@ -204,10 +204,10 @@ def _iter_valid_records(
         offset = next_offset
 
 
-class _Sequencer:
+class _RecordSequencer:
     """A filter for scanned records that renumbers facts, drops duplicates and detects gaps."""
 
-    def __init__(self, result: DamageSurvey) -> None:
+    def __init__(self, result: ScanResult) -> None:
         self._scan = result
         self._expected_seq = -1
         """Expected sequence number of the next record in the file's numbering, or -1 before the
@@ -283,4 +283,4 @@ def last_index_offset(records: RecordReader) -> int:
     if len(tail) < TAIL_BYTES or not tail.endswith(MAGIC):
         return -1
     offset = int(OFFSET.unpack_from(tail, HEAD.size)[0])
-    return offset if tail == footer(offset) else -1
+    return offset if tail == encode_footer(offset) else -1

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
-from tui.view.key_operation import KeyOperation, display_value
+from tui.view.key_operation import KeyOperation, format_stored_value
 from tui.view.model import ClusterView
 
 
@@ -41,7 +41,7 @@ class HttpKeyStore:
                     finished = replace(operation, outcome="ok", siblings=result.siblings)
                 else:
                     result = await client.get(operation.key)
-                    values = tuple(map(display_value, result.values))
+                    values = tuple(map(format_stored_value, result.values))
                     finished = replace(
                         operation, outcome="ok" if values else "absent", values=values
                     )

@@ -38,13 +38,13 @@ from tui.engines.poll import Poll, PolledNode
 from tui.sources.recovery_tracker import RecoveryTracker, down_nodes
 from tui.sources.sanitize import (
     FUNCTION_MAX,
-    safe_check,
     safe_count,
-    safe_group,
-    safe_layout,
     safe_name,
     safe_named_process,
     safe_text,
+    sanitize_group_view,
+    sanitize_ring_layout,
+    sanitize_skipped_check,
 )
 from tui.view.ring_ranges import below
 
@@ -65,7 +65,7 @@ SLOW_NODE_US: Final = 5_000_000
 Opinion = TypeVar("Opinion", bound=Hashable)
 
 
-class ObservedDiffer:
+class ObservedStateDiffer:
     """A change detector that compares each poll with the previous one and returns fact payloads."""
 
     def __init__(self) -> None:
@@ -90,27 +90,27 @@ class ObservedDiffer:
 
         The node names in `poll` must already be sanitized.
         """
-        rows = self._latest_rows(poll)
+        rows = self._latest_node_reports(poll)
         if not rows:  # The last known state remains on display, but rates and checks expire.
             return self._changed([TrafficObserved(()), ChecksSkipped(())])
         if not poll.rows:
             return []
         down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
         current: list[Payload] = [
-            GroupsObserved(_merge_groups(rows)),
-            ChecksSkipped(tuple(map(safe_check, poll.skipped_checks[:CHECKS_MAX]))),
+            GroupsObserved(_merge_group_reports(rows)),
+            ChecksSkipped(tuple(map(sanitize_skipped_check, poll.skipped_checks[:CHECKS_MAX]))),
         ]
         ring_inputs = down, [(row.name, row.rings) for row in rows if row.rings]
         if ring_inputs != self._ring_inputs:
             self._ring_inputs = ring_inputs
-            current.append(_merge_rings([row for row in rows if row.rings], down))
+            current.append(_merge_ring_reports([row for row in rows if row.rings], down))
         links = self._meter.measure(rows, poll.at)
         if poll.at - self._traffic_at >= RATE_WINDOW_US:
             current.append(TrafficObserved(links))
         changes = self._changed(current)
         if any(isinstance(payload, TrafficObserved) for payload in changes):
             self._traffic_at = poll.at
-        changes += self._name_changes(poll.named_processes)
+        changes += self._named_process_changes(poll.named_processes)
         processes = None if poll.named_processes is None else self._processes
         return [*changes, *map(RecoveryObserved, self._recoveries.update(poll, down, processes))]
 
@@ -119,7 +119,7 @@ class ObservedDiffer:
         self._reported |= {type(payload): payload for payload in changes}
         return changes
 
-    def _latest_rows(self, poll: Poll) -> list[PolledNode]:
+    def _latest_node_reports(self, poll: Poll) -> list[PolledNode]:
         """Return the latest report of each node.
 
         If a node is missing from the poll but isn't marked as silent, it is considered slow. Its
@@ -132,7 +132,7 @@ class ObservedDiffer:
         } | {name: (poll.at, row) for name, row in poll.rows.items()}
         return [self._rows[name][1] for name in sorted(self._rows, key=natural_order)]
 
-    def _name_changes(self, reported: tuple[NamedProcess, ...] | None) -> list[Payload]:
+    def _named_process_changes(self, reported: tuple[NamedProcess, ...] | None) -> list[Payload]:
         if reported is None or reported == self._raw_processes:
             return []
         old_total, self._raw_processes = len(self._processes), reported
@@ -159,10 +159,10 @@ def _by_popularity(
     return [(tuple(names), opinion) for opinion, names in ranked]
 
 
-def _merge_groups(rows: list[PolledNode]) -> tuple[ObservedGroup, ...]:
+def _merge_group_reports(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]:
     views: dict[tuple[str, str], list[tuple[NodeId, GroupView]]] = {}
-    for row in rows:
-        for view in map(safe_group, row.groups):
+    for row in reports:
+        for view in map(sanitize_group_view, row.groups):
             views.setdefault((view.kind, view.name), []).append((row.name, view))
     groups = [
         ObservedGroup(
@@ -175,22 +175,22 @@ def _merge_groups(rows: list[PolledNode]) -> tuple[ObservedGroup, ...]:
     return tuple(sorted(groups, key=lambda group: len(group.opinions) == 1)[:GROUPS_MAX])
 
 
-def _merge_rings(rows: list[PolledNode], down: Collection[NodeId]) -> RingsObserved:
+def _merge_ring_reports(reports: list[PolledNode], down: Collection[NodeId]) -> RingsObserved:
     # Equal layouts become one object, so that the names can be grouped by identity.
     canonical: dict[RingLayout, RingLayout] = {}
     by_id: dict[int, RingLayout] = {}
-    for row in rows:
+    for row in reports:
         for identity, layout in {id(each): each for each in row.rings.values()}.items():
-            safe = safe_layout(layout)
+            safe = sanitize_ring_layout(layout)
             by_id[identity] = canonical.setdefault(safe, safe)
     names_by_layouts: dict[tuple[RingLayout | None, ...], list[str]] = {}
-    names = sorted({name for row in rows for name in row.rings})
+    names = sorted({name for row in reports for name in row.rings})
     for name in names:
-        layouts = tuple(by_id.get(id(row.rings.get(name))) for row in rows)
+        layouts = tuple(by_id.get(id(row.rings.get(name))) for row in reports)
         names_by_layouts.setdefault(layouts, []).append(name)
     rings: list[ObservedRing] = []
     for layouts, shared in names_by_layouts.items():
-        held = list(zip((row.name for row in rows), layouts, strict=True))
+        held = list(zip((row.name for row in reports), layouts, strict=True))
         opinions = _by_popularity((node, each) for node, each in held if each is not None)
         rings.append(
             ObservedRing(
@@ -214,7 +214,7 @@ def _severity(ring: ObservedRing, down: Collection[NodeId]) -> tuple[bool, bool,
     return lost, no_quorum, not ring.agreed, degraded, ring.count
 
 
-class _Reading(NamedTuple):
+class _TrafficSnapshot(NamedTuple):
     """A snapshot of a node's traffic counters, with the rates for the interval that ended at the
     snapshot.
     """
@@ -228,13 +228,13 @@ class _TrafficMeter:
     """Computes rates from the cumulative counters of successive polls."""
 
     def __init__(self) -> None:
-        self._readings: dict[NodeId, _Reading] = {}
+        self._readings: dict[NodeId, _TrafficSnapshot] = {}
 
-    def measure(self, rows: list[PolledNode], time_us: int) -> tuple[LinkTraffic, ...]:
+    def measure(self, reports: list[PolledNode], time_us: int) -> tuple[LinkTraffic, ...]:
         """Return the traffic of each link. A rate is unknown until there are two readings."""
-        self._readings = {row.name: self._read(row, row.traffic_at or time_us) for row in rows}
+        self._readings = {row.name: self._read(row, row.traffic_at or time_us) for row in reports}
         links: list[LinkTraffic] = []
-        for row in rows:
+        for row in reports:
             hints = {hint.target: hint.count for hint in row.hints if hint.count}
             rates = self._readings[row.name].rates
             for peer in sorted({*row.traffic, *hints}, key=natural_order):
@@ -252,25 +252,25 @@ class _TrafficMeter:
             links.sort(key=lambda k: (k.hints, k.queued_bytes, k.bytes_per_s), reverse=True)
         return tuple(links[:LINKS_MAX])
 
-    def _read(self, row: PolledNode, time_us: int) -> _Reading:
+    def _read(self, row: PolledNode, time_us: int) -> _TrafficSnapshot:
         last = self._readings.get(row.name)
         if last is None or not last.counters or time_us < last.at:
-            return _Reading(time_us, row.traffic, {})
+            return _TrafficSnapshot(time_us, row.traffic, {})
         if time_us - last.at < RATE_WINDOW_US:
             return last
         seconds = (time_us - last.at) / 1e6
         rates = {
             peer: (
-                _rate(old.messages_sent, new.messages_sent, seconds),
-                _rate(old.bytes_sent, new.bytes_sent, seconds),
+                _rate_per_second(old.messages_sent, new.messages_sent, seconds),
+                _rate_per_second(old.bytes_sent, new.bytes_sent, seconds),
             )
             for peer, new in row.traffic.items()
             if (old := last.counters.get(peer)) is not None
         }
-        return _Reading(time_us, row.traffic, rates)
+        return _TrafficSnapshot(time_us, row.traffic, rates)
 
 
-def _rate(old: int, new: int, seconds: float) -> float:
+def _rate_per_second(old: int, new: int, seconds: float) -> float:
     """Return a counter's increase per second, rounded to three significant digits.
 
     Return `NOT_REPORTED` if the counter was reset.

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.values.members import NOBODY, MemberState, NodeId, natural_order
 from cluster.values.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
 from tui.engines.poll import Poll
-from tui.sources.sanitize import safe_stage
+from tui.sources.sanitize import sanitize_recovery_stage
 from tui.view.format import joined
 from tui.view.rooms import RECOVERIES_MAX
 
@@ -36,10 +36,10 @@ def down_nodes(poll: Poll) -> frozenset[NodeId]:
     """Return the nodes that don't respond, and that no responding node considers alive."""
     absent = {name for row in poll.rows.values() for name in row.opinions.keys() - poll.rows.keys()}
     absent |= poll.silent.keys()
-    return frozenset(name for name in absent if not _is_trusted(poll, name))
+    return frozenset(name for name in absent if not _is_alive_for_any_peer(poll, name))
 
 
-def _is_trusted(poll: Poll, name: NodeId) -> bool:
+def _is_alive_for_any_peer(poll: Poll, name: NodeId) -> bool:
     opinions = (row.opinions.get(name) for row in poll.rows.values() if row.name != name)
     return any(opinion is not None and opinion.state is MemberState.ALIVE for opinion in opinions)
 
@@ -50,7 +50,7 @@ def _has_left(poll: Poll, name: NodeId) -> bool:
 
 
 @dataclass
-class _Failure:
+class _NodeFailure:
     subject: NodeId
     began: int
     moves: list[ProcessMove] = field(default_factory=list[ProcessMove])
@@ -65,7 +65,7 @@ class RecoveryTracker:
     """A tracker that follows each node's recovery from its latest failure across successive polls."""
 
     def __init__(self) -> None:
-        self._failures: dict[NodeId, _Failure] = {}
+        self._failures: dict[NodeId, _NodeFailure] = {}
         self._down: frozenset[NodeId] = frozenset()
         self._responded_at: dict[NodeId, int] = {}
         self._processes: Sequence[NamedProcess] = ()
@@ -86,11 +86,11 @@ class RecoveryTracker:
         self._down = down
         self._responded_at |= dict.fromkeys(poll.rows, poll.at)
         if processes is not None:
-            self._record_hosts(poll, processes)
+            self._record_process_hosts(poll, processes)
         for row in poll.rows.values():
             self._hints[row.name] = {hint.target: hint.count for hint in row.hints if hint.count}
         hints = sum(map(Counter, filter(None, self._hints.values())), Counter[NodeId]())
-        stages = [safe_stage(stage) for stage in poll.recovery]
+        stages = [sanitize_recovery_stage(stage) for stage in poll.recovery]
         for name in dict.fromkeys((*hints, *(stage.subject for stage in stages))):
             if name not in self._failures and len(self._failures) < RECOVERIES_MAX:
                 self._open(name, poll.at, [])
@@ -98,10 +98,10 @@ class RecoveryTracker:
         for failure in self._failures.values():
             name = failure.subject
             if processes is not None:
-                _find_restarts(failure, processes, poll, down)
+                _record_process_restarts(failure, processes, poll, down)
             _update_process_stages(failure, poll.at)
             unit = poll.engine_info.hint_unit if poll.engine_info is not None else "hints"
-            is_away = name in down or (bool(hints[name]) and not _is_trusted(poll, name))
+            is_away = name in down or (bool(hints[name]) and not _is_alive_for_any_peer(poll, name))
             if _has_left(poll, name):
                 _drop_unfinished_hint_stages(failure)
             else:
@@ -109,7 +109,7 @@ class RecoveryTracker:
             own = [stage for stage in stages if stage.subject == name]
             is_absent = name in down or name in poll.silent
             _update_reported_stages(failure, own[:STAGES_MAX], poll.at, is_absent=is_absent)
-            recovery = _summarize(failure)
+            recovery = _summarize_recovery(failure)
             if recovery != failure.published and (recovery.stages or failure.published):
                 failure.published = recovery
                 changed.append(recovery)
@@ -121,9 +121,9 @@ class RecoveryTracker:
             del self._failures[next(iter(self._failures))]
         hosted = sorted(hosted, key=lambda p: (p.registry, len(p.name), p.name))
         moves = [ProcessMove(p.registry, p.name, p.restarted_by, NOBODY, 0) for p in hosted]
-        self._failures[name] = _Failure(name, self._responded_at.get(name, time_us), moves)
+        self._failures[name] = _NodeFailure(name, self._responded_at.get(name, time_us), moves)
 
-    def _record_hosts(self, poll: Poll, processes: Sequence[NamedProcess]) -> None:
+    def _record_process_hosts(self, poll: Poll, processes: Sequence[NamedProcess]) -> None:
         if processes is self._processes and self._hosted.keys() >= poll.rows.keys():
             return
         self._processes = processes
@@ -134,8 +134,8 @@ class RecoveryTracker:
         self._hosted |= hosted
 
 
-def _find_restarts(
-    failure: _Failure, processes: Sequence[NamedProcess], poll: Poll, down: Collection[NodeId]
+def _record_process_restarts(
+    failure: _NodeFailure, processes: Sequence[NamedProcess], poll: Poll, down: Collection[NodeId]
 ) -> None:
     if all(move.at for move in failure.moves):
         return
@@ -150,7 +150,7 @@ def _find_restarts(
     ]
 
 
-def _update_process_stages(failure: _Failure, time_us: int) -> None:
+def _update_process_stages(failure: _NodeFailure, time_us: int) -> None:
     subject, stages = failure.subject, failure.derived
     overdue = time_us - failure.began >= RESTART_WAIT_US
     tracked = [move for move in failure.moves if move.at or (move.restarted_by and not overdue)]
@@ -186,7 +186,7 @@ def _update_process_stages(failure: _Failure, time_us: int) -> None:
         )
 
 
-def _drop_unfinished_hint_stages(failure: _Failure) -> None:
+def _drop_unfinished_hint_stages(failure: _NodeFailure) -> None:
     """Remove the stages that wait for a node to return, because a former member never does."""
     for label in (STORE_HINTS, DELIVER_HINTS):
         if label in failure.derived and failure.derived[label].state != "done":
@@ -194,11 +194,11 @@ def _drop_unfinished_hint_stages(failure: _Failure) -> None:
 
 
 def _update_hint_stages(
-    failure: _Failure, count: int, unit: str, time_us: int, *, is_down: bool
+    failure: _NodeFailure, hint_count: int, unit: str, time_us: int, *, is_down: bool
 ) -> None:
     subject, stages = failure.subject, failure.derived
     store, deliver = stages.get(STORE_HINTS), stages.get(DELIVER_HINTS)
-    if count and (deliver is None or deliver.state == "done"):
+    if hint_count and (deliver is None or deliver.state == "done"):
         stages.pop(STORE_HINTS, None)
         store, deliver = None, RecoveryStage(subject, DELIVER_HINTS, "waiting", unit=unit)
     if deliver is None or deliver.state in ("done", "manual"):
@@ -206,36 +206,36 @@ def _update_hint_stages(
     if is_down:
         detail = f"Other nodes store the writes for {subject} as hints."
         store = store or RecoveryStage(subject, STORE_HINTS, "running", detail, 0, 0, unit, time_us)
-        store = replace(store, state="running", done=max(store.done, count), ended_at=0)
+        store = replace(store, state="running", done=max(store.done, hint_count), ended_at=0)
         detail = f"The hints are delivered when {subject} returns."
-        deliver = RecoveryStage(subject, DELIVER_HINTS, "waiting", detail, 0, count, unit)
-        if not count:
+        deliver = RecoveryStage(subject, DELIVER_HINTS, "waiting", detail, 0, hint_count, unit)
+        if not hint_count:
             store = replace(store, state="done", ended_at=time_us)
             detail = f"The hints disappeared before {subject} returned, so it needs a repair."
             deliver = replace(deliver, state="manual", detail=detail)
     else:
         if store is not None and store.state == "running":
             store = replace(store, state="done", ended_at=time_us)
-        total = max(deliver.total, count)
+        total = max(deliver.total, hint_count)
         deliver = RecoveryStage(
             subject,
             DELIVER_HINTS,
-            "running" if count else "done",
+            "running" if hint_count else "done",
             f"{subject} receives the writes that it missed."
-            if count
+            if hint_count
             else f"No hints for {subject} remain.",
-            total - count,
+            total - hint_count,
             total,
             unit,
             deliver.started_at or time_us,
-            0 if count else time_us,
+            0 if hint_count else time_us,
         )
     stages.pop(DELIVER_HINTS, None)
     stages |= {stage.label: stage for stage in (store, deliver) if stage is not None}
 
 
 def _update_reported_stages(
-    failure: _Failure, reported: list[RecoveryStage], time_us: int, *, is_absent: bool
+    failure: _NodeFailure, reported: list[RecoveryStage], time_us: int, *, is_absent: bool
 ) -> None:
     """Store the recovery stages that an adapter reports, and add their start and end times.
 
@@ -264,7 +264,7 @@ def _update_reported_stages(
     failure.reported = dict(list(stages.items())[-STAGES_MAX:])
 
 
-def _summarize(failure: _Failure) -> NodeRecovery:
+def _summarize_recovery(failure: _NodeFailure) -> NodeRecovery:
     moves = sorted(failure.moves, key=lambda move: (move.at, move.registry, move.name))
     hosts = Counter(move.node for move in moves if move.at)
     order = (RESTART, NOT_RESTARTED, STORE_HINTS, DELIVER_HINTS)

@@ -6,14 +6,14 @@ import json
 
 from msgspec.structs import replace
 
-from cluster.api.routes_kv import describe_copy
+from cluster.api.routes_kv import describe_replica
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.values.members import NodeId
 from cluster.values.typed_records import typed
 from cluster.values.versions import Versions, live_siblings
 from tui.view.key_inspection import KeyCopy
-from tui.view.key_operation import KeyOperation, KeyOutcome, display_value
+from tui.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
 
 
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
@@ -31,7 +31,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
         case Refusal(detail=detail):
             return replace(operation, outcome="failed", detail=detail)
         case ReadResponse(versions, replicas):
-            values = _values(versions)
+            values = _sibling_value_texts(versions)
             outcome = "ok" if values else "absent"
             return replace(operation, outcome=outcome, values=values, replicas=replicas)
         case WriteResponse() as write if write.outcome == "ok":
@@ -43,13 +43,13 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
             return replace(operation, outcome=outcome, detail=write.detail or "no quorum")
 
 
-def _values(versions: Versions) -> tuple[str, ...]:
+def _sibling_value_texts(versions: Versions) -> tuple[str, ...]:
     if (value := typed(versions)) is not None:
-        return (display_value(json.dumps(value[1], ensure_ascii=False).encode()),)
-    return tuple(display_value(sibling.value or b"") for sibling in live_siblings(versions))
+        return (format_stored_value(json.dumps(value[1], ensure_ascii=False).encode()),)
+    return tuple(format_stored_value(sibling.value or b"") for sibling in live_siblings(versions))
 
 
-def as_copies(
+def build_key_replicas(
     nodes: tuple[NodeId, ...], stored: dict[NodeId, Versions], now: int
 ) -> tuple[KeyCopy, ...]:
     """Build the rows of the Keys tab, which show the versions of a key that each simulated node
@@ -58,7 +58,7 @@ def as_copies(
     The rows don't say which nodes own the key, because the tab reads that from the hash ring.
     """
     return tuple(
-        KeyCopy(name, now, describe_copy(name, False, stored[name]))
+        KeyCopy(name, now, describe_replica(name, False, stored[name]))
         if name in stored
         else KeyCopy(name, 0, error="not running")
         for name in nodes

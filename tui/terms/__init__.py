@@ -15,18 +15,18 @@ _PLURALS: Final = (("", ""), ("s", ""), ("es", ""), ("ies", "y"))
 """Endings, each with the ending of the singular."""
 
 
-def _normalized(word: str) -> str:
+def _normalize_term(word: str) -> str:
     return re.sub(r"[\W_]+", "", word.casefold())
 
 
 _BY_SPELLING: Final = {
-    _normalized(spelling): term for term in TERMS for spelling in (term.name, *term.aliases)
+    _normalize_term(spelling): term for term in TERMS for spelling in (term.name, *term.aliases)
 }
 
 
 def look_up(word: str) -> Term | None:
     """Return the term with this name or alias. Case, spaces, hyphens and plural endings are ignored."""
-    key = _normalized(word)
+    key = _normalize_term(word)
     singulars = (key.removesuffix(end) + new for end, new in _PLURALS if key.endswith(end))
     return next((_BY_SPELLING[each] for each in singulars if each in _BY_SPELLING), None)
 
@@ -35,7 +35,7 @@ def suggest(word: str) -> list[str]:
     """Return the names of the terms that resemble or contain a word, the most similar first."""
     from difflib import get_close_matches
 
-    key = _normalized(word)
+    key = _normalize_term(word)
     similar = get_close_matches(key, _BY_SPELLING, _SUGGESTIONS_MAX, cutoff=0.72)
     containing = [spelling for spelling in _BY_SPELLING if len(key) >= 3 and key in spelling]
     names = dict.fromkeys(_BY_SPELLING[spelling].name for spelling in (*similar, *containing))

@@ -24,7 +24,7 @@ class Phrase(NamedTuple):
     tone: Tone = "plain"
 
 
-class Span(NamedTuple):
+class FindingSpan(NamedTuple):
     """The range of characters that one finding occupies in a status line."""
 
     start: int
@@ -41,9 +41,9 @@ class StatusLine(Struct, frozen=True):
     """The variant for 80 columns."""
     rest: str = ""
     """Further sentences that don't fit in `text`, for output without a width limit."""
-    spans: tuple[Span, ...] = ()
+    spans: tuple[FindingSpan, ...] = ()
     """The findings in `whole`. Empty if the line is not made of findings."""
-    short_spans: tuple[Span, ...] = ()
+    short_spans: tuple[FindingSpan, ...] = ()
     """The findings in `short`."""
     kind: str = ""
     """Identifies the message of a line that is not built from findings."""
@@ -52,7 +52,7 @@ class StatusLine(Struct, frozen=True):
     def whole(self) -> str:
         return f"{self.text} {self.rest}" if self.rest else self.text
 
-    def within(self, width: int) -> str:
+    def text_for_width(self, width: int) -> str:
         """Return the longest version of the message that fits in `width` columns. If none fits,
         the shortest version is truncated with an ellipsis.
         """
@@ -62,7 +62,7 @@ class StatusLine(Struct, frozen=True):
         variant = self.short or self.text
         return clip(variant, max(0, width - 1)).rstrip() + "…"
 
-    def spans_within(self, width: int) -> tuple[Span, ...]:
+    def spans_for_width(self, width: int) -> tuple[FindingSpan, ...]:
         """Return the character range of each finding in the status line at the given width. If the
         text is truncated, the last ranges can extend past its end.
         """
@@ -121,7 +121,7 @@ def elapsed(seconds: int) -> str:
     return f"{hours}:{minutes:02}:{seconds:02}" if hours else f"{minutes}:{seconds:02}"
 
 
-def running_duration(us: int) -> str:
+def format_running_time(us: int) -> str:
     """Format a running duration without rapidly changing digits, such as 0.4 s, 42 s or 3:07."""
     if us >= 60_000_000:
         return elapsed(us // 1_000_000)
@@ -195,20 +195,20 @@ def joined(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
     return f"{', '.join(names[:-1])} and {names[-1]}"
 
 
-def source_label(name: NodeId) -> str:
+def log_source_label(name: NodeId) -> str:
     """Return the source of a log line: a node's name, or "cluster" if no node reported the event."""
     return "cluster" if name in (LAB, OBSERVER) else name
 
 
-def cut_name(name: str, room: int, tail: int | None = None) -> str:
-    """Shorten a name to `room` columns by replacing its middle with an ellipsis, so that the
-    result can't be mistaken for another name. `tail` is the number of final columns to keep.
+def abbreviate_name(name: str, max_width: int, tail_width: int | None = None) -> str:
+    """Shorten a name to `max_width` columns by replacing its middle with an ellipsis, so that the
+    result can't be mistaken for another name. `tail_width` is the number of final columns to keep.
     """
-    if text_width(name) <= room:
+    if text_width(name) <= max_width:
         return name
-    kept = max(0, room - 1)
-    tail = max(0, min(kept, (kept + 1) // 2 if tail is None else tail))
-    return f"{clip(name, kept - tail)}…{clip_end(name, tail)}"
+    kept = max(0, max_width - 1)
+    tail_width = max(0, min(kept, (kept + 1) // 2 if tail_width is None else tail_width))
+    return f"{clip(name, kept - tail_width)}…{clip_end(name, tail_width)}"
 
 
 def _last_octets(name: str, count: int) -> str:
@@ -218,8 +218,8 @@ def _last_octets(name: str, count: int) -> str:
     return "." + ".".join(octets[-count:]) if is_address else name
 
 
-def short_names(names: Iterable[str], room: int) -> dict[str, str]:
-    """Shorten names such as NAME@HOST, HOST:PORT or HOST.DOMAIN to at most `room` columns.
+def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
+    """Shorten names such as NAME@HOST, HOST:PORT or HOST.DOMAIN to at most `max_width` columns.
 
     Return a mapping from each full name to its short form. The mapping is empty if the names can't
     be shortened without creating duplicates. Use the short forms only for labels in diagrams and
@@ -233,19 +233,21 @@ def short_names(names: Iterable[str], room: int) -> dict[str, str]:
         [name.rpartition("@")[2] for name in full_names],
         [name if "@" in name else name.rpartition(":")[2] for name in full_names],
         *([_last_octets(name, count) for name in full_names] for count in (1, 2)),
-        [cut_name(name.partition("@")[0], room) for name in full_names],
-        [cut_name(name, room) for name in full_names],
-        [cut_name(name.partition("@")[0], room, room - 2) for name in full_names],
-        [cut_name(name.partition("@")[0], room, 0) for name in full_names],
-        [cut_name(name, room, room - 2) for name in full_names],
+        [abbreviate_name(name.partition("@")[0], max_width) for name in full_names],
+        [abbreviate_name(name, max_width) for name in full_names],
+        [abbreviate_name(name.partition("@")[0], max_width, max_width - 2) for name in full_names],
+        [abbreviate_name(name.partition("@")[0], max_width, 0) for name in full_names],
+        [abbreviate_name(name, max_width, max_width - 2) for name in full_names],
     )
     for shorter in candidates:
-        if max(map(text_width, shorter), default=0) <= room and len({*shorter}) == len(full_names):
+        if max(map(text_width, shorter), default=0) <= max_width and len({*shorter}) == len(
+            full_names
+        ):
             return dict(zip(full_names, shorter, strict=True))
     return {}
 
 
-def agreeing(names: Sized, singular: str, plural: str) -> str:
+def singular_or_plural(names: Sized, singular: str, plural: str) -> str:
     """Return `singular` if there is exactly one name, and `plural` otherwise."""
     return singular if len(names) == 1 else plural
 
@@ -254,7 +256,7 @@ def with_verb(names: Sequence[NodeId], singular: str, plural: str, limit: int = 
     """Join node names and append the matching verb form, as in "n3 and n4 are". More than `limit`
     nodes are counted instead of listed.
     """
-    return f"{joined(list(names), limit)} {agreeing(names, singular, plural)}"
+    return f"{joined(list(names), limit)} {singular_or_plural(names, singular, plural)}"
 
 
 def capitalized(text: str) -> str:

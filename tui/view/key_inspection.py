@@ -27,7 +27,7 @@ class KeyCopy(Struct, frozen=True):
     error: str = msgspec.field(name="trouble", default="")
 
 
-class KeyReading(Struct, frozen=True):
+class KeyReadResult(Struct, frozen=True):
     """The result of a client read through one node."""
 
     through: NodeId
@@ -53,7 +53,7 @@ class Inspection(Struct, frozen=True):
     """The reason why the nodes can't be queried, for example in a recording."""
     copies: tuple[KeyCopy, ...] = ()
     """One entry per queried node."""
-    readings: tuple[KeyReading, ...] = ()
+    readings: tuple[KeyReadResult, ...] = ()
     offered: tuple[str, ...] = ()
     """The keys that the user can choose from."""
 

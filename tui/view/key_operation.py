@@ -50,19 +50,19 @@ class KeyStore(Protocol):
         ...
 
 
-def shorten(text: str, limit: int = LABEL_CHARS_MAX) -> str:
+def truncate_label(text: str, limit: int = LABEL_CHARS_MAX) -> str:
     return text if text_width(text) <= limit else clip(text, limit - 1) + "…"
 
 
-def display_value(value: bytes) -> str:
+def format_stored_value(value: bytes) -> str:
     """Return a stored value as text, with escapes for control characters and invalid UTF-8."""
-    text = shorten(value.decode(errors="backslashreplace"), VALUE_CHARS_MAX)
+    text = truncate_label(value.decode(errors="backslashreplace"), VALUE_CHARS_MAX)
     return "".join(c if c.isprintable() else ascii(c)[1:-1] for c in text)
 
 
 def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) -> str:
     """Return the state of an operation as a sentence that starts with the outcome."""
-    key, via = shorten(operation.key, limit), f"via {operation.node}"
+    key, via = truncate_label(operation.key, limit), f"via {operation.node}"
     writing = operation.kind == "put"
     noun = "Write" if writing else "Read"
     replicas = joined(list(operation.replicas))
@@ -76,13 +76,13 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
         case "absent":
             return f"{key} was not found. Read {via} from {replicas}."
         case "ok" if writing:
-            value = shorten(operation.value, limit)
+            value = truncate_label(operation.value, limit)
             text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'
             if operation.siblings > 1:
                 text += f" The key now has {counted(operation.siblings, 'sibling')}."
             return text
         case "ok":
-            values = ", ".join(f'"{shorten(value, limit)}"' for value in operation.values)
+            values = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
             verb = "=" if len(operation.values) == 1 else f"has {len(operation.values)} siblings:"
             return f"{key} {verb} {values}. Read {via} from {replicas}."
 
@@ -90,4 +90,4 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
 def mark_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
-    return f"{operation.kind} {shorten(operation.key, 12)}{suffix}"
+    return f"{operation.kind} {truncate_label(operation.key, 12)}{suffix}"

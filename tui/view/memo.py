@@ -23,7 +23,7 @@ T = TypeVar("T")
 ENTRIES_MAX: Final = 1_024
 
 
-class Memo(Generic[T]):
+class IdentityCache(Generic[T]):
     """A bounded cache that is keyed by the identity of a value and by hashable arguments.
 
     The cache keeps a reference to each value, so that its identity can't be reused while it is

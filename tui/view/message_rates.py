@@ -34,19 +34,19 @@ _FAMILY: Final[dict[str, MessageFamily]] = {
 }
 
 
-class FamilyRate(Struct, frozen=True):
+class MessageFamilyRate(Struct, frozen=True):
     """The number of messages of one family that all nodes together send each second."""
 
     family: MessageFamily
     per_second: float
 
 
-def family_of(kind: str) -> MessageFamily:
+def message_family_of(kind: str) -> MessageFamily:
     """Return the family of a message kind. Unlisted kinds count as data."""
     return _FAMILY.get(kind, "data")
 
 
-def rates(view: ClusterView, span_us: int = 1_000_000) -> list[FamilyRate]:
+def message_rates_by_family(view: ClusterView, span_us: int = 1_000_000) -> list[MessageFamilyRate]:
     """Return the messages per second of each family, from the latest reports of the connected
     nodes.
     """
@@ -65,4 +65,4 @@ def rates(view: ClusterView, span_us: int = 1_000_000) -> list[FamilyRate]:
                 sent[_FAMILY.get(kind, "data")] += count
         for family, count in sent.items():
             totals[family] += count * 1_000_000 / interval
-    return [FamilyRate(family, totals[family]) for family in FAMILIES]
+    return [MessageFamilyRate(family, totals[family]) for family in FAMILIES]

@@ -28,7 +28,7 @@ KEY_BYTES_MAX: Final = 65_535
 """Cassandra's limit on the size of a partition key."""
 
 
-def cassandra_position(key: bytes) -> int:
+def cassandra_token(key: bytes) -> int:
     """Return the Cassandra token of a key that the user entered. An invalid key is hashed as text,
     so check it with `invalid_key_reason` first.
     """
@@ -59,7 +59,7 @@ def _serialize_key(key: bytes) -> bytes:
     if before and parts:
         raise ValueError("each component of a composite key needs a type hint, such as (text)")
     kinds = [kind.decode().lower() for kind in parts[::2]]
-    values = list(map(_serialize, kinds, parts[1::2])) or [key]
+    values = list(map(_serialize_typed_value, kinds, parts[1::2])) or [key]
     if len(values) > 1:
         return b"".join(len(value).to_bytes(2) + value + b"\0" for value in values)
     if not values[0]:
@@ -67,7 +67,7 @@ def _serialize_key(key: bytes) -> bytes:
     return values[0]
 
 
-def _serialize(kind: str, value: bytes) -> bytes:
+def _serialize_typed_value(kind: str, value: bytes) -> bytes:
     if kind not in _TYPES:
         raise ValueError(f"the type hint ({kind}) is not supported; use one of {', '.join(_TYPES)}")
     if kind in _TEXT_TYPES:
@@ -90,29 +90,29 @@ def token(data: bytes) -> int:
     whole = len(data) // 16 * 16
     h1 = h2 = 0
     for k1, k2 in struct.iter_unpack("<QQ", data[:whole]):
-        h1 = ((_rotate(h1 ^ _mix(k1, _C1, 31, _C2), 27) + h2) * 5 + 0x52DCE729) & _MASK
-        h2 = ((_rotate(h2 ^ _mix(k2, _C2, 33, _C1), 31) + h1) * 5 + 0x38495AB5) & _MASK
+        h1 = ((_rotate_left(h1 ^ _mix_block(k1, _C1, 31, _C2), 27) + h2) * 5 + 0x52DCE729) & _MASK
+        h2 = ((_rotate_left(h2 ^ _mix_block(k2, _C2, 33, _C1), 31) + h1) * 5 + 0x38495AB5) & _MASK
     tail = [0, 0]
     for index, (byte,) in enumerate(struct.iter_unpack("b", data[whole:])):
         tail[index // 8] ^= byte << index % 8 * 8
-    h1 ^= _mix(tail[0], _C1, 31, _C2) ^ len(data)
-    h2 ^= _mix(tail[1], _C2, 33, _C1) ^ len(data)
+    h1 ^= _mix_block(tail[0], _C1, 31, _C2) ^ len(data)
+    h2 ^= _mix_block(tail[1], _C2, 33, _C1) ^ len(data)
     h1 = (h1 + h2) & _MASK
     h2 = (h1 + h2) & _MASK
-    unsigned = (_finalize(h1) + _finalize(h2)) & _MASK
+    unsigned = (_avalanche_mix(h1) + _avalanche_mix(h2)) & _MASK
     signed = unsigned - 2**64 if unsigned > HIGHEST_TOKEN else unsigned
     return HIGHEST_TOKEN if signed == LOWEST_TOKEN else signed
 
 
-def _rotate(value: int, bits: int) -> int:
+def _rotate_left(value: int, bits: int) -> int:
     return (value << bits | value >> 64 - bits) & _MASK
 
 
-def _mix(value: int, first: int, bits: int, second: int) -> int:
-    return _rotate(value * first & _MASK, bits) * second & _MASK
+def _mix_block(value: int, multiplier_1: int, rotation_bits: int, multiplier_2: int) -> int:
+    return _rotate_left(value * multiplier_1 & _MASK, rotation_bits) * multiplier_2 & _MASK
 
 
-def _finalize(value: int) -> int:
+def _avalanche_mix(value: int) -> int:
     for factor in (0xFF51AFD7ED558CCD, 0xC4CEB9FE1A85EC53):
         value = (value ^ value >> 33) * factor & _MASK
     return value ^ value >> 33

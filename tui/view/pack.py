@@ -21,7 +21,7 @@ from typing import Final
 import msgspec
 from msgspec import Struct
 
-from cluster.facts import Basis, Fact, FactId, KindUnknown, Payload, read_payload
+from cluster.facts import Basis, Fact, FactId, KindUnknown, Payload, decode_payload
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 
@@ -76,13 +76,13 @@ _columns = msgspec.msgpack.Decoder(ChunkColumns)
 
 
 @cache
-def _payloads() -> msgspec.msgpack.Decoder[list[Payload]]:
+def _payload_decoder() -> msgspec.msgpack.Decoder[list[Payload]]:
     """Return the payload decoder. It is created on first use, because that takes 10 ms."""
     return msgspec.msgpack.Decoder(list[Payload])
 
 
-def pack(facts: Sequence[Fact], seen: Sequence[int]) -> bytes:
-    """Compress a batch of events into a chunk of bytes. `seen` has the time at which each event was
+def pack(facts: Sequence[Fact], seen_times_us: Sequence[int]) -> bytes:
+    """Compress a batch of events into a chunk of bytes. `seen_times_us` has the time at which each event was
     collected.
     """
     sources: dict[tuple[NodeId, int], int] = {}
@@ -103,13 +103,13 @@ def pack(facts: Sequence[Fact], seen: Sequence[int]) -> bytes:
     hlc = [fact.hlc - fact.at for fact in facts]
     causes = {index: fact.causes for index, fact in enumerate(facts) if fact.causes}
     basis = {index: fact.basis for index, fact in enumerate(facts) if fact.basis != "reported"}
-    steps = list(map(sub, seen, [0, *seen]))
+    steps = list(map(sub, seen_times_us, [0, *seen_times_us]))
     payloads = [fact.payload for fact in facts]
     columns = (list(sources), source_indexes, seq, at, hlc, steps, causes, basis, payloads)
     return zlib.compress(_encoder.encode(columns), LEVEL)
 
 
-def inflate(blob: bytes, bytes_max: int) -> bytes:
+def decompress_bounded(blob: bytes, bytes_max: int) -> bytes:
     """Decompress a blob. Raises DamagedError if it is invalid or expands beyond `bytes_max`."""
     decompressor = zlib.decompressobj()
     try:
@@ -121,10 +121,10 @@ def inflate(blob: bytes, bytes_max: int) -> bytes:
     return data
 
 
-def unpack(blob: bytes) -> ChunkFacts:
+def unpack_facts(blob: bytes) -> ChunkFacts:
     """Unpack a chunk. Invalid data always raises DamagedError."""
     try:
-        columns = _columns.decode(inflate(blob, CHUNK_BYTES_MAX))
+        columns = _columns.decode(decompress_bounded(blob, CHUNK_BYTES_MAX))
         payloads, unknown_count = _decode_payloads(columns.payloads)
         return _build_facts(columns, payloads, unknown_count)
     except (IndexError, ValueError, *UNDECODABLE) as error:
@@ -160,13 +160,13 @@ def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: 
 def _decode_payloads(rows: list[msgspec.Raw]) -> tuple[list[Payload], int]:
     """Decode the payloads, and return them with the number of unsupported ones."""
     try:
-        return _payloads().decode(_encoder.encode(rows)), 0
+        return _payload_decoder().decode(_encoder.encode(rows)), 0
     except msgspec.ValidationError:
         pass
     payloads: list[Payload] = []
     unknown_count = 0
     for row in rows:
-        payload = read_payload(row)
+        payload = decode_payload(row)
         unknown_count += isinstance(payload, KindUnknown)
         payloads.append(payload)
     return payloads, unknown_count

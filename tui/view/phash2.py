@@ -29,13 +29,13 @@ def _hash_binary(data: bytes) -> int:
     a, b, c = _GOLDEN_RATIO, _GOLDEN_RATIO, _BINARY_SEED
     tail_at = len(data) - len(data) % _BLOCK_BYTES
     for first, second, third in iter_unpack("<3I", data[:tail_at]):
-        a, b, c = _mix(a + first, b + second, c + third)
+        a, b, c = _jenkins_mix(a + first, b + second, c + third)
     first, second, third = unpack("<3I", data[tail_at:].ljust(_BLOCK_BYTES, b"\0"))
     # The lowest byte of the third word is reserved for the length.
-    return _mix(a + first, b + second, c + len(data) + (third << 8))[2]
+    return _jenkins_mix(a + first, b + second, c + len(data) + (third << 8))[2]
 
 
-def _mix(a: int, b: int, c: int) -> tuple[int, int, int]:
+def _jenkins_mix(a: int, b: int, c: int) -> tuple[int, int, int]:
     c &= _MASK
     for right_c, left_a, right_b in _SHIFTS:
         a = ((a - b - c) ^ (c >> right_c)) & _MASK

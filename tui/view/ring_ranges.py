@@ -1,6 +1,6 @@
 """Exact arithmetic on rings whose ranges have unequal lengths.
 
-Shares and availability are computed from the exact ranges. Only `sample_ranges` approximates, and
+Shares and availability are computed from the exact ranges. Only `sample_range_indexes` approximates, and
 its result is meant for drawing.
 """
 
@@ -50,7 +50,7 @@ def range_lengths(layout: RingLayout) -> list[int]:
     return [end - start for start, end in zip(previous, ends, strict=False)]
 
 
-def range_at(layout: RingLayout, position: int) -> int:
+def range_index_at(layout: RingLayout, position: int) -> int:
     """Return the index of the range that contains a position. The layout must have a range."""
     return bisect_left(layout.ends, position) % len(layout.ends)
 
@@ -61,7 +61,7 @@ def owners_of(layout: RingLayout, index: int) -> tuple[NodeId, ...]:
 
 
 @lru_cache(maxsize=256)
-def _totals_by_owners(layout: RingLayout) -> dict[frozenset[NodeId], tuple[int, int]]:
+def _range_totals_by_owners(layout: RingLayout) -> dict[frozenset[NodeId], tuple[int, int]]:
     """Return a (range count, position count) pair for each distinct set of owners."""
     totals: dict[frozenset[NodeId], tuple[int, int]] = {}
     for index, length in enumerate(range_lengths(layout)):
@@ -71,32 +71,32 @@ def _totals_by_owners(layout: RingLayout) -> dict[frozenset[NodeId], tuple[int, 
     return totals
 
 
-def shares(layout: RingLayout) -> dict[NodeId, float]:
+def ownership_fractions(layout: RingLayout) -> dict[NodeId, float]:
     """Return the fraction of the ring that each member owns.
 
     The fractions add up to the number of replicas.
     """
     positions = dict.fromkeys(layout.members, 0)
-    for owners, (_, length) in _totals_by_owners(layout).items():
+    for owners, (_, length) in _range_totals_by_owners(layout).items():
         for name in owners:
             positions[name] += length
     return {name: length / ring_size(layout) for name, length in positions.items()}
 
 
-def range_counts(layout: RingLayout) -> dict[NodeId, int]:
+def range_counts_by_node(layout: RingLayout) -> dict[NodeId, int]:
     """Return the number of ranges that each member owns."""
     counts = Counter(owner for owners in layout.owners for owner in set(owners))
     return {name: counts[index] for index, name in enumerate(layout.members)}
 
 
-def below(layout: RingLayout, down: Collection[NodeId], needed: int) -> tuple[int, float]:
-    """Return the number of ranges with fewer than `needed` live owners, and their fraction of the
+def below(layout: RingLayout, down: Collection[NodeId], min_live_owners: int) -> tuple[int, float]:
+    """Return the number of ranges with fewer than `min_live_owners` live owners, and their fraction of the
     ring. Owners that aren't in `down` are live.
     """
     affected = [
         totals
-        for owners, totals in _totals_by_owners(layout).items()
-        if len(owners.difference(down)) < needed
+        for owners, totals in _range_totals_by_owners(layout).items()
+        if len(owners.difference(down)) < min_live_owners
     ]
     positions = sum(length for _, length in affected)
     return sum(ranges for ranges, _ in affected), positions / ring_size(layout)
@@ -110,17 +110,17 @@ def differing_fraction(first: RingLayout, second: RingLayout) -> float:
     differing = sum(
         length
         for end, length in zip(merged.ends, range_lengths(merged), strict=True)
-        if set(owners_of(first, range_at(first, end)))
-        != set(owners_of(second, range_at(second, end)))
+        if set(owners_of(first, range_index_at(first, end)))
+        != set(owners_of(second, range_index_at(second, end)))
     )
     return differing / ring_size(first)
 
 
 @lru_cache(maxsize=64)
-def sample_ranges(layout: RingLayout, count: int) -> tuple[int, ...]:
+def sample_range_indexes(layout: RingLayout, count: int) -> tuple[int, ...]:
     """Divide the ring into `count` equal parts, and return the index of the range at each part's
     midpoint.
     """
     size = ring_size(layout)
     middles = (layout.lowest + size * (2 * part + 1) // (2 * count) for part in range(count))
-    return tuple(range_at(layout, middle) for middle in middles) if layout.ends else ()
+    return tuple(range_index_at(layout, middle) for middle in middles) if layout.ends else ()

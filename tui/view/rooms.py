@@ -148,7 +148,7 @@ BurstKind = Literal[
 ]
 
 
-class Burst(Struct, frozen=True):
+class RoomEventBurst(Struct, frozen=True):
     """A group of similar room events that happened on one node in quick succession. The log shows
     the group as one line.
     """
@@ -183,7 +183,7 @@ class RoomsView(Struct, frozen=True):
     """The latest move of each room, in order of start time."""
     recoveries: tuple[RoomsRecovery, ...] = ()
     """The last `RECOVERIES_MAX` recoveries, oldest first."""
-    bursts: dict[tuple[NodeId, BurstKind], Burst] = {}
+    bursts: dict[tuple[NodeId, BurstKind], RoomEventBurst] = {}
     """The bursts that can still grow."""
     unseen: int = 0
     """Number of facts that were ignored because `ROOMS_SEEN_MAX` was reached."""

@@ -70,7 +70,7 @@ def clip(text: str, width: int) -> str:
     return "".join(cells[: width - splits_character])
 
 
-def pad(text: str, width: int) -> str:
+def pad_to_width(text: str, width: int) -> str:
     """Append spaces to text until it takes `width` cells."""
     return text + " " * (width - text_width(text))
 
@@ -101,7 +101,7 @@ def without_halves(cells: list[str]) -> list[str]:
     return whole
 
 
-def by_column(cells: list[str]) -> str:
+def one_char_per_cell(cells: list[str]) -> str:
     """Convert terminal cells to a string with exactly one character per cell. An index into the
     string is then a column number.
     """

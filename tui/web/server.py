@@ -40,7 +40,7 @@ from tui.web.options import (
     SiteOptions,
     ViewerOptions,
 )
-from tui.web.site import CSP_SELF, OpenPage, Site, run, secure_response
+from tui.web.site import CSP_SELF, Site, ViewerConnection, run, secure_response
 
 VIEWERS_MAX: Final = 8
 """Maximum number of concurrent viewers. Each viewer runs in a process of about 47 MB."""
@@ -162,12 +162,12 @@ class DashboardSite(Site):
             title=escape(self._options.title),
             socket=escape(f"ws://{request.host}{path}"),
             size=size if size.isascii() and size.isdigit() and 4 <= int(size) <= 64 else "",
-            keys=_button_row(_SCREEN_BUTTONS)
-            + _button_row((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if acts else _VIEW_BUTTONS),
+            keys=_button_row_html(_SCREEN_BUTTONS)
+            + _button_row_html((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if acts else _VIEW_BUTTONS),
         )
         return secure_response(request, text, "text/html", styles=STYLES)
 
-    async def attend(self, page: OpenPage, request: web.Request) -> None:
+    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
         """Start a viewer process, and relay browser input to it and its output to the browser."""
         websocket = page.line
 
@@ -226,7 +226,7 @@ class DashboardSite(Site):
         )
 
 
-def _button_row(keys: Iterable[tuple[str, str]]) -> str:
+def _button_row_html(keys: Iterable[tuple[str, str]]) -> str:
     """Return the HTML for a row of touch buttons."""
     row = (
         f'<button type="button" data-keys="{escape(json.dumps(terminal_input)) if terminal_input else ""}">{label}</button>'
@@ -247,7 +247,9 @@ def _parse_size(width: object, height: object) -> tuple[int, int]:
     return sizes[0], sizes[1]
 
 
-async def _handle_message(viewer: ViewerProcess, page: web.WebSocketResponse, text: str) -> bool:
+async def _handle_message(
+    viewer: ViewerProcess, websocket: web.WebSocketResponse, text: str
+) -> bool:
     """Handle a browser message, such as a key press, resize or ping. Return False if it is invalid."""
     try:
         match parse_json(text):
@@ -256,7 +258,7 @@ async def _handle_message(viewer: ViewerProcess, page: web.WebSocketResponse, te
             case ["resize", {"width": int(width), "height": int(height)}]:
                 await viewer.set_terminal_size(*_parse_size(width, height))
             case ["ping", data]:
-                await page.send_json(["pong", data])
+                await websocket.send_json(["pong", data])
             case ["focus", *_]:
                 await viewer.focus()
             case ["blur", *_]:

@@ -80,7 +80,7 @@ class LatestText:
         return self._text
 
 
-class OpenPage:
+class ViewerConnection:
     """The WebSocket connection and update state of one viewer."""
 
     def __init__(self, line: web.WebSocketResponse, *, can_inject_faults: bool) -> None:
@@ -121,7 +121,7 @@ class Site:
         self.host = host
         self.token = token
         self.picture: Picture = picture or LatestText()
-        self.pages: set[OpenPage] = set()
+        self.pages: set[ViewerConnection] = set()
         self._files = {name: (files(self.folder) / name).read_text("utf-8") for name in self.names}
 
     def app(self) -> web.Application:
@@ -176,7 +176,7 @@ class Site:
         websocket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_S, max_msg_size=self.message_bytes_max, compress=self.compress
         )
-        page = OpenPage(websocket, can_inject_faults=acts)
+        page = ViewerConnection(websocket, can_inject_faults=acts)
         self.pages.add(page)
         try:
             await websocket.prepare(request)
@@ -188,7 +188,7 @@ class Site:
             self.left()
         return websocket
 
-    async def attend(self, page: OpenPage, request: web.Request) -> None:
+    async def attend(self, page: ViewerConnection, request: web.Request) -> None:
         """Send updates to a viewer and handle its messages until it disconnects."""
         del request
         sender = asyncio.create_task(self._send_updates(page), name="page")
@@ -198,7 +198,7 @@ class Site:
             sender.cancel()
             await asyncio.wait([sender])
 
-    async def receive(self, page: OpenPage) -> None:
+    async def receive(self, page: ViewerConnection) -> None:
         """Wait until the viewer disconnects. By default, any message from the viewer closes the
         connection.
         """
@@ -210,12 +210,12 @@ class Site:
 
     # --- content updates ---------------------------------------------------------------------------
 
-    def changed(self) -> None:
+    def notify_viewers(self) -> None:
         """Notify all viewers that newer content is available."""
         for page in self.pages:
             page.fresh.set()
 
-    async def _send_updates(self, page: OpenPage) -> None:
+    async def _send_updates(self, page: ViewerConnection) -> None:
         if self.picture.version:
             page.fresh.set()
         try:
@@ -279,7 +279,7 @@ def origin_guard(host: str) -> Middleware:
 
 
 def secure_response(
-    request: web.Request, text: str, kind: str, *, styles: str = CSP_SELF
+    request: web.Request, text: str, content_type: str, *, styles: str = CSP_SELF
 ) -> web.Response:
     """Return a response with security headers. `styles` lists the allowed sources of style sheets."""
     headers = {
@@ -289,7 +289,7 @@ def secure_response(
         "X-Content-Type-Options": "nosniff",
         "Content-Security-Policy": POLICY.format(host=request.host, styles=styles),
     }
-    return web.Response(text=text, content_type=kind, headers=headers)
+    return web.Response(text=text, content_type=content_type, headers=headers)
 
 
 async def run(site_factory: Callable[[SiteOptions, socket.socket], Site]) -> int:

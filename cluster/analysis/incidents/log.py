@@ -19,7 +19,7 @@ To use a new kind of fact in incidents:
 
 3. Read it in a rule in `stages`, or in `milestones.with_milestones`.
 
-4. If it can open an incident, add it to `_OPENING` and handle it in `_open_incidents`.
+4. If it can open an incident, add it to `_OPENING` and handle it in `_open_new_incidents`.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ changes. Such a report can only reveal that a node has been silent for too long.
 """
 
 
-class OpenSubjects(NamedTuple):
+class MembersWithOpenIncident(NamedTuple):
     """The members that have an open incident.
 
     If only these failed members report another member as down, their reports don't open a new
@@ -79,10 +79,10 @@ class OpenSubjects(NamedTuple):
     """Members whose incident is confirmed."""
 
 
-def open_subjects(incidents: Sequence[Incident]) -> OpenSubjects:
+def open_subjects(incidents: Sequence[Incident]) -> MembersWithOpenIncident:
     open_ = [incident for incident in incidents if not incident.ended]
     failed = frozenset([incident.subject for incident in open_])
-    return OpenSubjects(failed, frozenset([i.subject for i in open_ if i.confirmed]))
+    return MembersWithOpenIncident(failed, frozenset([i.subject for i in open_ if i.confirmed]))
 
 
 class IncidentLog(Struct, frozen=True):
@@ -95,7 +95,7 @@ class IncidentLog(Struct, frozen=True):
     restless: frozenset[NodeId] = frozenset()
     """Subjects of the incidents that the last fact changed. The next fact might change them again.
     """
-    weights: OpenSubjects = OpenSubjects()
+    weights: MembersWithOpenIncident = MembersWithOpenIncident()
     """The members that had open incidents when incidents were last checked for false failure
     reports.
     """
@@ -104,7 +104,7 @@ class IncidentLog(Struct, frozen=True):
         return next((i for i in self.incidents if i.subject == subject and not i.ended), None)
 
 
-def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
+def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     """Apply one event (fact) to the incident log, and return the new log. Incidents that the event
     can't affect are skipped, which doesn't change the result.
     """
@@ -114,7 +114,7 @@ def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
     cluster = observe(log.lives, fact, cast("ObservedPayload", payload))
     incidents = log.incidents
     if type(payload) in _OPENING:
-        incidents = _open_incidents(incidents, cluster, fact)
+        incidents = _open_new_incidents(incidents, cluster, fact)
     open_ = [incident for incident in incidents if not incident.ended]
     if not open_:
         return IncidentLog(_keep_latest(incidents), cluster, log.looked)
@@ -124,7 +124,7 @@ def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
         and not _has_changes(log.lives.node(fact.node), cluster.node(fact.node))
     )
     scope, changed = scope_of(log.lives, cluster, fact), log.restless
-    due = [i for i in open_ if i.subject in changed or scope.concerns(i)]
+    due = [i for i in open_ if i.subject in changed or scope.includes(i)]
     if incidents is not log.incidents:
         known = set(map(id, log.incidents))
         due += [i for i in open_ if id(i) not in known]
@@ -139,7 +139,7 @@ def advance(log: IncidentLog, fact: Fact) -> IncidentLog:
         for i in incidents
     )
     changed = {
-        new.subject for old, new in zip(incidents, updated, strict=True) if progressed(old, new)
+        new.subject for old, new in zip(incidents, updated, strict=True) if has_progressed(old, new)
     }
     if is_routine_report:  # Incidents that were skipped are evaluated with the next fact.
         return IncidentLog(
@@ -188,10 +188,10 @@ def _needs_every_report(incident: Incident) -> bool:
     return bool(incident.stage("back").began) or incident.stage("rebuilt").open
 
 
-def _open_incidents(
+def _open_new_incidents(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact
 ) -> tuple[Incident, ...]:
-    incidents = _reopen_returned(incidents, cluster)
+    incidents = _reopen_for_rejoined_members(incidents, cluster)
     payload = fact.payload
     match payload:
         case FaultInjected(kind="kill" | "pause" | "isolate"):
@@ -321,7 +321,7 @@ def _add_incident(
     fact: Fact,
     subject: NodeId,
     epoch: int,
-    began: int,
+    began_at: int,
     fault: str,
     *,
     confirmed: bool,
@@ -331,8 +331,8 @@ def _add_incident(
     Do nothing if the failure is reported only by nodes that have failed themselves.
     """
     stages = tuple(IncidentStage(name) for name in STAGES)
-    incident = Incident(subject, epoch, began, fault, stages, confirmed=confirmed)
-    if _is_accused_only_by_failed_nodes(
+    incident = Incident(subject, epoch, began_at, fault, stages, confirmed=confirmed)
+    if _is_suspected_only_by_failed_nodes(
         incident, incidents, open_subjects(incidents), cluster.observers(subject)
     ):
         return incidents
@@ -356,7 +356,7 @@ def _close_superseded(
         # other nodes saw it alive.
         update.end("back", back.began)
         update.finish(back.began)
-        closed = update.result()
+        closed = update.to_incident()
         # The counts include events of the next failure, so reset them.
         milestones = (
             replace(milestone, count=0)
@@ -366,11 +366,11 @@ def _close_superseded(
         )
         return replace(closed, milestones=tuple(milestones))
     update.finish(fact.at, false_alarm=incident.false_alarm)
-    closed = update.result()
+    closed = update.to_incident()
     return replace(closed, interrupted=True) if incident.stage("back").began else closed
 
 
-def _reopen_returned(
+def _reopen_for_rejoined_members(
     incidents: tuple[Incident, ...], cluster: ObservedCluster
 ) -> tuple[Incident, ...]:
     """Reopen the last incident of a member that has come back after it was removed from the ring."""
@@ -398,7 +398,7 @@ def _reopen_returned(
 def _is_spurious(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    subjects: OpenSubjects,
+    subjects: MembersWithOpenIncident,
     cluster: ObservedCluster,
 ) -> bool:
     """Return whether an incident should be discarded because the member didn't really fail.
@@ -410,13 +410,13 @@ def _is_spurious(
         return False
     views = cluster.observers(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
-    return has_left or _is_accused_only_by_failed_nodes(incident, incidents, subjects, views)
+    return has_left or _is_suspected_only_by_failed_nodes(incident, incidents, subjects, views)
 
 
-def _is_accused_only_by_failed_nodes(
+def _is_suspected_only_by_failed_nodes(
     incident: Incident,
     incidents: tuple[Incident, ...],
-    subjects: OpenSubjects,
+    subjects: MembersWithOpenIncident,
     opinions: Mapping[NodeId, Opinion],
 ) -> bool:
     """Return whether only failed nodes claim that the member is down, which makes the claim
@@ -466,7 +466,7 @@ def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool
 # stays idle until an input of one of its stages changes.
 
 
-class FactScope(NamedTuple):
+class AffectedIncidents(NamedTuple):
     """The set of incidents that one event (fact) can affect."""
 
     all: bool = False
@@ -478,7 +478,7 @@ class FactScope(NamedTuple):
     before: int = 0
     """Time of the previous fact, in microseconds."""
 
-    def concerns(self, incident: Incident) -> bool:
+    def includes(self, incident: Incident) -> bool:
         """Return whether a new event can affect this incident. If so, the incident's stages must be
         evaluated again.
         """
@@ -489,13 +489,13 @@ class FactScope(NamedTuple):
             return self.before < back.began + UNNOTICED_US
         if self.views and incident.stage("one view").open:
             return True
-        return self.reports and _waits_for_reports(incident)
+        return self.reports and _waits_for_status_reports(incident)
 
 
-EVERY_INCIDENT: Final = FactScope(all=True)
+EVERY_INCIDENT: Final = AffectedIncidents(all=True)
 
 
-def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> FactScope:
+def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> AffectedIncidents:
     """Return the set of incidents that an event (fact) can affect. `before` and `after` are the
     cluster states before and after the event.
     """
@@ -507,26 +507,26 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Fac
     at = before.at
     match fact.payload:
         case MemberChanged(claim=claim):
-            return FactScope(subjects=frozenset((claim.name, fact.node)), before=at)
+            return AffectedIncidents(subjects=frozenset((claim.name, fact.node)), before=at)
         case SuspicionRaised(subject=subject) | SuspicionConfirmed(subject=subject):
-            return FactScope(subjects=frozenset((subject, fact.node)), before=at)
+            return AffectedIncidents(subjects=frozenset((subject, fact.node)), before=at)
         case ProbeMissed(target=target):
-            return FactScope(subjects=frozenset((target, fact.node)), before=at)
+            return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
         case HintStored(target=target) | HintsDelivered(target=target):
-            return FactScope(subjects=frozenset((target, fact.node)), before=at)
-        case PulseReported(hints=hints) if _reports_match(old, new):
-            views = _count_views(after)
-            same = old.view == new.view or (views > 1 and _count_views(before) == views)
+            return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
+        case PulseReported(hints=hints) if _same_recovery_progress(old, new):
+            views = _count_membership_views(after)
+            same = old.view == new.view or (views > 1 and _count_membership_views(before) == views)
             # A periodic report can be the first to include the time of the oldest hint.
             subjects = frozenset((fact.node, *[depth.target for depth in hints]))
-            return FactScope(
+            return AffectedIncidents(
                 subjects=subjects, reports=True, views=not same or views <= 1, before=at
             )
         case _:
             return EVERY_INCIDENT
 
 
-def progressed(old: Incident, new: Incident) -> bool:
+def has_progressed(old: Incident, new: Incident) -> bool:
     """Return whether an incident has made progress between two versions, `old` and `new`. If so,
     its stages must be evaluated again.
 
@@ -537,14 +537,14 @@ def progressed(old: Incident, new: Incident) -> bool:
     if replace(new, stages=old.stages) != old or len(new.stages) != len(old.stages):
         return True
     pairs = zip(old.stages, new.stages, strict=True)
-    return any(a is not b and _without_wait(a) != _without_wait(b) for a, b in pairs)
+    return any(a is not b and _clear_wait_reason(a) != _clear_wait_reason(b) for a, b in pairs)
 
 
-def _without_wait(stage: IncidentStage) -> IncidentStage:
+def _clear_wait_reason(stage: IncidentStage) -> IncidentStage:
     return replace(stage, waiting_on="", due=0, wait_code="", wait_nodes=())
 
 
-def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
+def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:
     """Return whether two status reports from a node show the same recovery progress. The comparison
     covers hints, pending partitions, the ring and Merkle tree comparisons.
     """
@@ -556,12 +556,12 @@ def _reports_match(old: ObservedNode, new: ObservedNode) -> bool:
     )
 
 
-def _count_views(cluster: ObservedCluster) -> int:
+def _count_membership_views(cluster: ObservedCluster) -> int:
     """Return the number of distinct membership views among the live nodes."""
     return len({cluster.nodes[name].view for name in cluster.live_nodes})
 
 
-def _waits_for_reports(incident: Incident) -> bool:
+def _waits_for_status_reports(incident: Incident) -> bool:
     if incident.stage("rebuilt").open:
         return True
     settled = incident.stage("returned").settled and incident.stage("trees clean").settled

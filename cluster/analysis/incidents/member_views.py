@@ -204,7 +204,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             return {name: opinion for name, opinion in opinions.items() if name != subject}
         return opinions
 
-    def hints_for(self, subject: NodeId) -> dict[NodeId, int]:
+    def hint_counts_for(self, subject: NodeId) -> dict[NodeId, int]:
         """Return the number of hints that each live node stores for `subject`."""
         holders = self.by_subject.hint_holders & self.live_nodes
         if not any(self.nodes[name].hints.get(subject) for name in holders):
@@ -215,7 +215,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             if name in holders and node.hints.get(subject)
         }
 
-    def missed(self, subject: NodeId) -> list[MissedProbe]:
+    def missed_probes(self, subject: NodeId) -> list[MissedProbe]:
         """Return the most recent probes, from all nodes, to which `subject` didn't respond."""
         if not any(subject in self.nodes[name].missed for name in self.by_subject.probers):
             return []
@@ -273,7 +273,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             after.by_subject.put(name, old, node, subject, is_live=is_live)
         return after
 
-    def advanced_to(self, at: int) -> ObservedCluster:
+    def with_time(self, at: int) -> ObservedCluster:
         """Return a copy of the cluster state with its clock advanced to `at`. A node that hasn't
         reported within `RECENT_US` no longer counts as live.
         """
@@ -301,7 +301,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
     earlier boot of its node is ignored.
     """
     if fact.at > cluster.at:
-        cluster = cluster.advanced_to(fact.at)
+        cluster = cluster.with_time(fact.at)
     match payload:
         case ProcessObserved() | WindowClosed():
             return _apply_external_fact(cluster, fact, payload)
@@ -315,7 +315,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
                 tuple(
                     fault
                     for fault in cluster.faults
-                    if not ends_fault(fault, payload) and not _is_part_of(fault, payload)
+                    if not ends_fault(fault, payload) and not _is_cut_ended_by(fault, payload)
                 )
             )
         case _:
@@ -332,12 +332,12 @@ def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
             "",
             fault.subject,
         )
-    return FAULTS[fault.kind].on_links and (
+    return FAULTS[fault.kind].affects_network and (
         not heal.subject or heal.subject == fault.subject or heal.subject in fault.peers
     )
 
 
-def _is_part_of(fault: ActiveFault, heal: FaultHealed) -> bool:
+def _is_cut_ended_by(fault: ActiveFault, heal: FaultHealed) -> bool:
     """Return whether healing a larger fault also ends the link cut `fault`. For example, isolating
     a node consists of one cut for each of its links.
 
@@ -540,7 +540,7 @@ class OpinionIndex:
         self.tables: set[NodeId] = set()
         """Nodes that have a partition table with masters."""
         for name, node in nodes.items():
-            self._update_sets(name, node)
+            self._update_node_sets(name, node)
         for name in live_nodes:
             self.put(name, None, nodes[name], is_live=True)
 
@@ -559,7 +559,7 @@ class OpinionIndex:
         node now. If the node changed its opinion of only one member, `about` names that
         member. Otherwise, `about` is None.
         """
-        self._update_sets(name, new)
+        self._update_node_sets(name, new)
         before = old.opinions if old is not None else {}
         after = new.opinions if is_live else {}
         only_one_changed = about is not None and old is not None and about in after
@@ -572,7 +572,7 @@ class OpinionIndex:
             else:
                 self.opinions.setdefault(subject, {})[name] = opinion
 
-    def _update_sets(self, name: NodeId, node: ObservedNode) -> None:
+    def _update_node_sets(self, name: NodeId, node: ObservedNode) -> None:
         for names, value in (
             (self.hint_holders, node.hints),
             (self.probers, node.missed),

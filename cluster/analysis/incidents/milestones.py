@@ -60,7 +60,7 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
     """Store the time of the failed member's first missed probe in the incident. All probes since
     the incident began are considered, including those before the first suspicion.
     """
-    for miss in cluster.missed(incident.subject):
+    for miss in cluster.missed_probes(incident.subject):
         if miss.at >= incident.began:
             incident = _record_earliest(incident, "missed probe", miss.at, miss.id)
             incident = _raise_count(incident, "missed probe", 1)

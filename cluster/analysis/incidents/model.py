@@ -202,10 +202,10 @@ class Incident(Struct, frozen=True):
 
 
 def total_hints_to_deliver(
-    hints: IncidentStage, returned: IncidentStage, pending: int, *, removed: bool
+    hints_stage: IncidentStage, returned_stage: IncidentStage, pending_hints: int, *, removed: bool
 ) -> int:
     """Return the total number of hints (stored writes) for a member that has come back. The total
-    includes the hints that were already delivered and the `pending` hints that are still pending.
+    includes the hints that were already delivered and the `pending_hints` hints that are still pending.
     """
-    total = pending + returned.count
-    return total if removed else max(hints.count, total)
+    total = pending_hints + returned_stage.count
+    return total if removed else max(hints_stage.count, total)

@@ -10,14 +10,14 @@ from cluster.analysis.incidents.update import IncidentUpdate
 from cluster.analysis.incidents.wait_text import name_list
 
 
-def update_promotion(update: IncidentUpdate) -> None:
+def update_promotion_stages(update: IncidentUpdate) -> None:
     """Update the "promoted" and "covered" stages, in which a replica replaces the failed master and
     every node learns of the change.
 
     The new master is determined from the other nodes' partition tables. A node with an outdated
     table keeps "covered" open, because it still routes clients to the failed master.
     """
-    _insert_promotion(update)
+    _insert_promotion_stages(update)
     cluster, subject = update.cluster, update.subject
     ended_at = update.ended or update["back"].ended
     if ended_at:  # The subject is still the master, or its replacement wasn't observed.
@@ -64,7 +64,7 @@ def update_promotion(update: IncidentUpdate) -> None:
         update.end("covered", update.fact.at, update.fact.node)
 
 
-def _insert_promotion(update: IncidentUpdate) -> None:
+def _insert_promotion_stages(update: IncidentUpdate) -> None:
     if PROMOTION[0] in update.stages:
         return
     known, update.stages = update.stages, {}

@@ -22,9 +22,13 @@ from cluster.analysis.incidents.model import (
     WaitCode,
     total_hints_to_deliver,
 )
-from cluster.analysis.incidents.promotion import update_promotion
+from cluster.analysis.incidents.promotion import update_promotion_stages
 from cluster.analysis.incidents.update import IncidentUpdate
-from cluster.analysis.incidents.wait_text import format_partition_count, name_list, names_with_verb
+from cluster.analysis.incidents.wait_text import (
+    format_names_with_verb,
+    format_partition_count,
+    name_list,
+)
 from cluster.facts import (
     Fact,
     HintsDelivered,
@@ -44,31 +48,31 @@ def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> 
     The event must already have been applied to `cluster`.
     """
     update = IncidentUpdate(with_milestones(incident, cluster, fact), cluster, fact)
-    _update_recovery(update)
-    after = update.result()
+    _update_recovery_stages(update)
+    after = update.to_incident()
     if not cluster.by_subject.tables:
         return after
     promotion = IncidentUpdate(after, cluster, fact)
-    update_promotion(promotion)
-    return promotion.result()
+    update_promotion_stages(promotion)
+    return promotion.to_incident()
 
 
-def _update_recovery(update: IncidentUpdate) -> None:
-    _update_counts(update)
-    _update_detection(update)
-    _update_hints(update)
-    _update_rebuilt(update)
-    if _close_if_departed(update):
+def _update_recovery_stages(update: IncidentUpdate) -> None:
+    _update_stage_counts(update)
+    _update_detection_stages(update)
+    _update_hints_stage(update)
+    _update_rebuild_stage(update)
+    if _close_if_member_left(update):
         return
-    _update_back(update)
+    _update_rejoin_stage(update)
     if _handle_false_alarm(update):
         return
-    _update_returned(update)
-    _update_trees_clean(update)
-    _update_one_view(update)
+    _update_catch_up_stage(update)
+    _update_anti_entropy_stage(update)
+    _update_view_agreement_stage(update)
 
 
-def _update_counts(update: IncidentUpdate) -> None:
+def _update_stage_counts(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
         update.count("rebuilt", update["rebuilt"].count + 1)
@@ -82,7 +86,7 @@ def _update_counts(update: IncidentUpdate) -> None:
         update.count("returned", update["returned"].count + payload.delivered)
 
 
-def _update_detection(update: IncidentUpdate) -> None:
+def _update_detection_stages(update: IncidentUpdate) -> None:
     """Update the stages of an incident that track failure detection: "silent", "suspected" and
     "dead". They depend on the state that the other nodes report for the failed process.
     """
@@ -94,10 +98,10 @@ def _update_detection(update: IncidentUpdate) -> None:
     update.wait("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
     if not accused or (
-        len(accused) < len(update.views) and not _current_accusations(update, accused)
+        len(accused) < len(update.views) and not _current_failure_reports(update, accused)
     ):
         return
-    first, since = _first_accusation(_current_accusations(update, accused) or accused)
+    first, since = _first_failure_report(_current_failure_reports(update, accused) or accused)
     update.move_transition_earlier("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end("silent", since, first)
@@ -106,21 +110,21 @@ def _update_detection(update: IncidentUpdate) -> None:
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
-        waiting = f"{update.subject} to respond; {names_with_verb(list(accused), 'suspects', 'suspect')} it"
+        waiting = f"{update.subject} to respond; {format_names_with_verb(list(accused), 'suspects', 'suspect')} it"
         update.wait("suspected", waiting, due, code="refutation", nodes=accused)
         return
-    declarer = min(_current_accusations(update, dead) or dead, key=lambda n: (dead[n].since, n))
+    declarer = min(_current_failure_reports(update, dead) or dead, key=lambda n: (dead[n].since, n))
     update.move_transition_earlier("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
         update.end("suspected", dead[declarer].since, declarer)
         update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
     if update.incident.fault == "partition":
-        update.record_declarations(_current_accusations(update, dead))
+        update.record_declared_dead_times(_current_failure_reports(update, dead))
     unaware = [n for n in update.views if n not in dead]
     if unaware:
         update.wait(
             "dead",
-            f"{names_with_verb(unaware, 'has', 'have')} not received the update yet",
+            f"{format_names_with_verb(unaware, 'has', 'have')} not received the update yet",
             code="gossip",
             nodes=unaware,
         )
@@ -129,7 +133,7 @@ def _update_detection(update: IncidentUpdate) -> None:
         update.end("dead", dead[last].since, last)
 
 
-def _current_accusations(
+def _current_failure_reports(
     update: IncidentUpdate, accused: dict[NodeId, Opinion]
 ) -> dict[NodeId, Opinion]:
     """Return the reports that marked the member as suspect or dead during this incident.
@@ -140,7 +144,7 @@ def _current_accusations(
     return {n: o for n, o in accused.items() if o.since >= update.incident.began}
 
 
-def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
+def _first_failure_report(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
     """Return the node that first suspected the member or declared it dead, and the time at which
     that happened.
     """
@@ -150,7 +154,7 @@ def _first_accusation(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
     return name, since
 
 
-def _update_hints(update: IncidentUpdate) -> None:
+def _update_hints_stage(update: IncidentUpdate) -> None:
     """Update the "hints" stage, which lasts from the first hint for the failed member until that
     member returns or is removed from the ring.
 
@@ -159,7 +163,7 @@ def _update_hints(update: IncidentUpdate) -> None:
     """
     if update["rebuilt"].began:
         return
-    hint_counts = update.cluster.hints_for(update.subject)
+    hint_counts = update.cluster.hint_counts_for(update.subject)
     total = sum(hint_counts.values())
     if total and not update["back"].began:
         first = update.incident.milestone("fallback write")
@@ -178,7 +182,7 @@ def _update_hints(update: IncidentUpdate) -> None:
         )
 
 
-def _update_rebuilt(update: IncidentUpdate) -> None:
+def _update_rebuild_stage(update: IncidentUpdate) -> None:
     """Update the "rebuilt" stage of an incident. This stage follows the removal of the failed
     member from the ring, and lasts while other nodes take over its partitions.
     """
@@ -214,7 +218,7 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
         remaining = sum(filling.values())
         update.wait(
             "rebuilt",
-            f"{names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
+            f"{format_names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
             code="transfers",
             nodes=filling,
         )
@@ -224,7 +228,7 @@ def _update_rebuilt(update: IncidentUpdate) -> None:
         update.end("rebuilt", update.fact.at, update.fact.node)
 
 
-def _close_if_departed(update: IncidentUpdate) -> bool:
+def _close_if_member_left(update: IncidentUpdate) -> bool:
     """Close the incident if the member turns out to have left gracefully. Such an incident arises
     when the other nodes miss the member's announcement. Return whether the incident was closed.
     """
@@ -235,7 +239,7 @@ def _close_if_departed(update: IncidentUpdate) -> bool:
     return True
 
 
-def _update_back(update: IncidentUpdate) -> None:
+def _update_rejoin_stage(update: IncidentUpdate) -> None:
     """Update the "back" stage of an incident. This stage begins when the failed process returns,
     and ends when every live node considers the member alive.
     """
@@ -243,9 +247,9 @@ def _update_back(update: IncidentUpdate) -> None:
     node = cluster.node(update.subject)
     restarted = node.epoch > incident.epoch
     if not update["back"].began:
-        at = _returned_at(update, restarted)
+        at = _member_back_at(update, restarted)
         if not at:
-            code, text = _describe_return_wait(update)
+            code, text = _rejoin_wait_reason(update)
             update.wait("back", text, code=code)
             return
         update.begin("back", at, update.subject)
@@ -261,7 +265,7 @@ def _update_back(update: IncidentUpdate) -> None:
     elif missing:
         update.wait(
             "back",
-            f"{names_with_verb(missing, 'does', 'do')} not report it as alive yet",
+            f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet",
             code="gossip",
             nodes=missing,
         )
@@ -289,7 +293,7 @@ def _is_detected_or_expired(update: IncidentUpdate) -> bool:
     )
 
 
-def _returned_at(update: IncidentUpdate, restarted: bool) -> int:
+def _member_back_at(update: IncidentUpdate, restarted: bool) -> int:
     """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
@@ -326,7 +330,7 @@ def _returned_at(update: IncidentUpdate, restarted: bool) -> int:
     return max(incident.began, min(return_times))
 
 
-def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
+def _rejoin_wait_reason(update: IncidentUpdate) -> tuple[WaitCode, str]:
     node = update.cluster.node(update.subject)
     match update.incident.fault:
         case "kill" if not node.present and update.cluster.fault_on(update.subject) is None:
@@ -335,7 +339,7 @@ def _describe_return_wait(update: IncidentUpdate) -> tuple[WaitCode, str]:
             return "restart", f"{update.subject} to be restarted"
         case "pause":
             return "resume", f"{update.subject} to be resumed"
-        case kind if kind in FAULTS and FAULTS[kind].on_links:
+        case kind if kind in FAULTS and FAULTS[kind].affects_network:
             return "heal", "the network to be healed"
         case _ if node.present and node.reachable and node.at > update.incident.began:
             # The subject reports facts, but its peers can't reach it.
@@ -387,7 +391,7 @@ def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
     update.false_alarm = True
     if update["hints"].began:
         update.end("hints", max(at, update["hints"].began))
-        _update_returned(update)
+        _update_catch_up_stage(update)
         if not update["returned"].settled:
             return True
         at = update["returned"].ended
@@ -395,7 +399,7 @@ def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
     return True
 
 
-def _update_returned(update: IncidentUpdate) -> None:
+def _update_catch_up_stage(update: IncidentUpdate) -> None:
     """Update the "returned" stage of an incident. In this stage, the recovered member receives its
     partitions and the writes that were stored for it (hints).
     """
@@ -406,7 +410,7 @@ def _update_returned(update: IncidentUpdate) -> None:
         update.skip("returned")
         return
     update.begin("returned", update["back"].ended, update["back"].witness)
-    hint_counts = cluster.hints_for(subject)
+    hint_counts = cluster.hint_counts_for(subject)
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
     total = total_hints_to_deliver(update["hints"], update["returned"], remaining, removed=removed)
@@ -435,7 +439,7 @@ def _update_returned(update: IncidentUpdate) -> None:
         update.end("returned", update.fact.at, update.fact.node)
 
 
-def _update_trees_clean(update: IncidentUpdate) -> None:
+def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     """Update the "trees clean" stage of an incident, which tracks anti-entropy repair. The stage
     ends when the recovered member has compared its data with every other owner and no differences
     remain.
@@ -492,7 +496,7 @@ def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[Node
     update.wait(stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes)
 
 
-def _update_one_view(update: IncidentUpdate) -> None:
+def _update_view_agreement_stage(update: IncidentUpdate) -> None:
     """Update the "one view" stage of an incident. The stage ends when all live nodes agree on the
     members and the ring.
     """

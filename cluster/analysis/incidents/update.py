@@ -58,7 +58,7 @@ class IncidentUpdate:
         the current fact, the fact is recorded as the cause.
         """
         if not self.stages[name].began and not self.stages[name].skipped:
-            causes = causes or self._causes(witness)
+            causes = causes or self._causing_fact_ids(witness)
             self._put(replace(self.stages[name], began=at, witness=witness, causes=causes))
 
     def end(
@@ -72,7 +72,7 @@ class IncidentUpdate:
                 stage,
                 ended=max(at, stage.began),
                 witness=witness or stage.witness,
-                causes=self._causes(witness) or stage.causes,
+                causes=self._causing_fact_ids(witness) or stage.causes,
                 waiting_on="",
                 wait_code="",
                 wait_nodes=(),
@@ -86,18 +86,18 @@ class IncidentUpdate:
         self._put(IncidentStage(name))
 
     def move_transition_earlier(
-        self, before: StageName, name: StageName, at: int, witness: NodeId
+        self, previous_stage: StageName, name: StageName, at: int, observer: NodeId
     ) -> None:
         """Move the boundary between two consecutive stages back to the time `at`. The stage
-        `before` then ends at that time, and the open stage `name` starts.
+        `previous_stage` then ends at that time, and the open stage `name` starts.
 
         This is necessary because events from different nodes can arrive slightly out of order.
         """
-        old, stage = self.stages[before], self.stages[name]
+        old, stage = self.stages[previous_stage], self.stages[name]
         if stage.open and old.began <= at < stage.began:
-            causes = self._causes(witness)
-            self._put(replace(old, ended=at, witness=witness, causes=causes or old.causes))
-            self._put(replace(stage, began=at, witness=witness, causes=causes or stage.causes))
+            causes = self._causing_fact_ids(observer)
+            self._put(replace(old, ended=at, witness=observer, causes=causes or old.causes))
+            self._put(replace(stage, began=at, witness=observer, causes=causes or stage.causes))
 
     def skip(self, *names: StageName) -> None:
         """Mark the named stages as skipped, except those that have already begun."""
@@ -133,7 +133,7 @@ class IncidentUpdate:
         if self.stages[name].count != number:
             self._put(replace(self.stages[name], count=number))
 
-    def record_declarations(self, opinions: Mapping[NodeId, Opinion]) -> None:
+    def record_declared_dead_times(self, opinions: Mapping[NodeId, Opinion]) -> None:
         """Record the time at which each node declared the failed member dead. The times must be
         saved now, because a node overwrites them when the member's state changes again.
         """
@@ -152,7 +152,7 @@ class IncidentUpdate:
         self.ended = at
         self.false_alarm = false_alarm
 
-    def result(self) -> Incident:
+    def to_incident(self) -> Incident:
         """Return the updated incident, or the original object if nothing has changed."""
         stages = tuple(self.stages.values())
         old = self.incident
@@ -171,7 +171,7 @@ class IncidentUpdate:
     def _put(self, stage: IncidentStage) -> None:
         self.stages[stage.name] = stage
 
-    def _causes(self, witness: NodeId) -> tuple[FactId, ...]:
-        if witness != self.fact.node:
+    def _causing_fact_ids(self, observer: NodeId) -> tuple[FactId, ...]:
+        if observer != self.fact.node:
             return ()
         return (self.fact.id, *self.fact.causes)[:CAUSES_MAX]

@@ -12,7 +12,7 @@ def name_list(nodes: list[NodeId] | set[NodeId] | dict[NodeId, int]) -> str:
     return " ".join(sorted(nodes, key=lambda name: (len(name), name)))
 
 
-def names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
+def format_names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> str:
     return f"{name_list(nodes)} {singular if len(nodes) == 1 else plural}"
 
 

@@ -79,7 +79,7 @@ def name_anomaly(
     the operations that prove the violation, and `history` contains all operations on the same key.
     """
     key_history = KeyHistory(counterexample, siblings=False, complete=True)
-    stale = key_history.stale()
+    stale = key_history.find_stale_reads()
     if stale:
         worst = min(stale, key=lambda s: s.read.ended)
         return _describe_missed_write(worst.read, worst.missed, counterexample, history)
@@ -148,7 +148,7 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
         siblings=False,
         complete=True,
     )
-    return bool(key_history.stale())
+    return bool(key_history.find_stale_reads())
 
 
 def _might_have_read(read: ClientOperation, write: ClientOperation) -> bool:

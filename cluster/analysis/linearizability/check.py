@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from cluster.analysis.history import HISTORY_CHECK, ClientOperation, by_key
+from cluster.analysis.history import HISTORY_CHECK, ClientOperation, group_by_key
 from cluster.analysis.linearizability.anomalies import Anomaly, impossible_read, name_anomaly
 from cluster.analysis.linearizability.counterexamples import (
     find_contradiction,
@@ -67,20 +67,20 @@ def check_linearizable(
     Set `complete` to false if the history might be missing some writes. A key is then reported as
     undecided if it has a value that no known write produced.
     """
-    keys = by_key(operations)
+    keys = group_by_key(operations)
     registers = {
         key: key_operations
         for key, key_operations in keys.items()
         if all(op.kind in ("write", "read", "delete") for op in key_operations)
     }
     verdicts = tuple(
-        check_key(key, key_operations, complete=complete, states_max=states_max)
+        check_key_linearizable(key, key_operations, complete=complete, states_max=states_max)
         for key, key_operations in registers.items()
     )
     return HistoryVerdict(verdicts, len(keys) - len(registers))
 
 
-def check_key(
+def check_key_linearizable(
     key: str,
     operations: list[ClientOperation],
     *,
@@ -105,7 +105,7 @@ def check_key(
 
 
 def with_final_reads(
-    operations: Iterable[ClientOperation], final: dict[str, tuple[str, ...]], at: int
+    operations: Iterable[ClientOperation], final_values: dict[str, tuple[str, ...]], at: int
 ) -> list[ClientOperation]:
     """Return the history with one extra read per key, which returns the key's final value. These
     reads let the checker detect lost writes.
@@ -116,6 +116,6 @@ def with_final_reads(
     number = max((op.number for op in history), default=0)
     history += [
         ClientOperation(number + index, -index, "read", key, at, at + 1, "ok", read_values=values)
-        for index, (key, values) in enumerate(final.items(), 1)
+        for index, (key, values) in enumerate(final_values.items(), 1)
     ]
     return history

@@ -35,7 +35,7 @@ class ValueCluster(Struct, frozen=True):
     latest_start: int
     """Latest start time of the operations. The value hadn't been overwritten by this time."""
 
-    def witnesses(self, other: ValueCluster) -> list[ClientOperation]:
+    def violating_operations(self, other: ValueCluster) -> list[ClientOperation]:
         """Return the operations that prove a violation of linearizability. They show that this
         group of operations must come both before and after the group `other`, which is impossible.
         """
@@ -73,7 +73,9 @@ def find_contradiction(operations: Sequence[ClientOperation]) -> tuple[ClientOpe
                     best = visible_at, cluster_a, cluster_b
     if best is None:
         return ()
-    return sort_by_start(*best[1].witnesses(best[2]), *best[2].witnesses(best[1]))
+    return sort_by_start(
+        *best[1].violating_operations(best[2]), *best[2].violating_operations(best[1])
+    )
 
 
 def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueCluster]:
@@ -132,7 +134,8 @@ def shrink_counterexample(
 
 
 def _shortest_failing_prefix(
-    ended: list[ClientOperation], is_counterexample: Callable[[Sequence[ClientOperation]], bool]
+    finished_ops: list[ClientOperation],
+    is_counterexample: Callable[[Sequence[ClientOperation]], bool],
 ) -> list[ClientOperation]:
     """Return the shortest prefix of the history that isn't linearizable. The operations are ordered
     by end time.
@@ -140,20 +143,20 @@ def _shortest_failing_prefix(
     Writes that are in progress at the end of the prefix are included with an unknown outcome. This
     ensures that every prefix of a linearizable history is linearizable.
     """
-    low, high = 1, len(ended)
+    low, high = 1, len(finished_ops)
     while low < high:
         middle = (low + high) // 2
-        if is_counterexample(_take_prefix(ended, middle)):
+        if is_counterexample(_history_prefix(finished_ops, middle)):
             high = middle
         else:
             low = middle + 1
-    return _take_prefix(ended, high)
+    return _history_prefix(finished_ops, high)
 
 
-def _take_prefix(ended: list[ClientOperation], count: int) -> list[ClientOperation]:
-    now = ended[count - 1].ended or NEVER
-    in_progress = [op for op in ended[count:] if op.changes and op.invoked <= now]
-    return [*ended[:count], *(_as_pending(op) for op in in_progress)]
+def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[ClientOperation]:
+    now = finished_ops[count - 1].ended or NEVER
+    in_progress = [op for op in finished_ops[count:] if op.changes and op.invoked <= now]
+    return [*finished_ops[:count], *(_as_pending(op) for op in in_progress)]
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
@@ -187,7 +190,7 @@ def _remove_operations(
     )
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 
-    def may_explain(read: ClientOperation) -> bool:
+    def delete_may_explain(read: ClientOperation) -> bool:
         """Return whether one of the deletes could be the reason that the read found no value.
 
         That is the case if the delete began before the read ended, and no write is known to lie
@@ -196,4 +199,4 @@ def _remove_operations(
         between = began[bisect_left(certain_writes, (read.invoked, -1))]
         return any(d.invoked <= read.ended and d.applied_by >= between for d in deletes)
 
-    return [d for d in remaining if d.kind != "read" or d.read_values or not may_explain(d)]
+    return [d for d in remaining if d.kind != "read" or d.read_values or not delete_may_explain(d)]

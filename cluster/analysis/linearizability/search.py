@@ -66,10 +66,10 @@ def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
     for op in operations:
         if op.kind == "read":
             if op.outcome == "ok":
-                value = _prefix_value(op.read_values[0]) if op.read_values else ABSENT
+                value = _tag_as_present(op.read_values[0]) if op.read_values else ABSENT
                 steps.append(OrderedStep(value, True, op.invoked, op.ended))
         elif op.possible:
-            value = _prefix_value(op.value) if op.kind == "write" else ABSENT
+            value = _tag_as_present(op.value) if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
             steps.append(OrderedStep(value, False, op.invoked, ended))
             if op.retried:
@@ -77,7 +77,7 @@ def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
     return steps
 
 
-def _prefix_value(value: str) -> str:
+def _tag_as_present(value: str) -> str:
     return "=" + value
 
 
@@ -85,20 +85,20 @@ def find_order(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
     """Search for a linearization of the steps. The result is "undecided" if the search would visit
     more than `states_max` states.
     """
-    search = _Search(_simplify_steps(steps))
+    search = _LinearizationSearch(_simplify_steps(steps))
     visited: set[_State] = set()
-    stack: list[Iterator[_State]] = [iter([search.forced(0, ABSENT)])]
+    stack: list[Iterator[_State]] = [iter([search.place_safe_steps(0, ABSENT)])]
     while stack:
         state = next(stack[-1], None)
         if state is None:
             stack.pop()
-        elif search.complete(state):
+        elif search.is_complete(state):
             return SearchResult("yes", len(visited) + 1)
         elif state not in visited:
             if len(visited) >= states_max:
                 return SearchResult("undecided", len(visited))
             visited.add(state)
-            stack.append(search.next(state))
+            stack.append(search.successor_states(state))
     return SearchResult("no", len(visited))
 
 
@@ -106,7 +106,7 @@ _State = tuple[int, str]
 """A search state: a bit mask of the placed steps, and the register's value after those steps."""
 
 
-class _Search:
+class _LinearizationSearch:
     """A search for a valid sequential order of the operations on one register. The operations are
     sorted by start time, and a set of operations is stored as a bit mask.
     """
@@ -125,15 +125,15 @@ class _Search:
             kind = self._reads if step.reads else self._writes
             kind[step.value] = kind.get(step.value, 0) | bit
 
-    def complete(self, state: _State) -> bool:
+    def is_complete(self, state: _State) -> bool:
         return not self._required & ~state[0]
 
-    def forced(self, placed: int, value: str) -> _State:
+    def place_safe_steps(self, placed: int, value: str) -> _State:
         """Extend a partial ordering with the operations that can safely come next, such as reads of
         the current value. These operations need no backtracking. Return the new search state.
         """
         while True:
-            candidates = self._candidates(placed)
+            candidates = self._next_step_indexes(placed)
             matching_reads = [
                 p for p in candidates if self._steps[p].reads and self._steps[p].value == value
             ]
@@ -149,14 +149,14 @@ class _Search:
             placed |= 1 << unread_write
             value = self._steps[unread_write].value
 
-    def next(self, state: _State) -> Iterator[_State]:
+    def successor_states(self, state: _State) -> Iterator[_State]:
         """Yield each search state that results from appending one more write to the order. Writes
         that ended earlier are tried first.
         """
         placed, value = state
         if self._pending_reads(value, placed) and not self._writes.get(value, 0) & ~placed:
             return
-        candidates = [p for p in self._candidates(placed) if not self._steps[p].reads]
+        candidates = [p for p in self._next_step_indexes(placed) if not self._steps[p].reads]
         tried: set[str] = set()
         for index in sorted(candidates, key=lambda p: self._steps[p].ended):
             step = self._steps[index]
@@ -164,9 +164,9 @@ class _Search:
                 if step.value in tried or not self._pending_reads(step.value, placed):
                     continue
                 tried.add(step.value)
-            yield self.forced(placed | 1 << index, step.value)
+            yield self.place_safe_steps(placed | 1 << index, step.value)
 
-    def _candidates(self, placed: int) -> list[int]:
+    def _next_step_indexes(self, placed: int) -> list[int]:
         """Return the indexes of the operations that can come next in the order, sorted by start
         time.
         """

@@ -53,7 +53,7 @@ def counter_total(entries: CounterEntries) -> int:
 
 
 def lww_apply(state: Lww, value: Plain, dot: Dot, at: int) -> crdt.State:
-    return crdt.apply(state, LwwSet(value), dot, at)
+    return crdt.apply_update(state, LwwSet(value), dot, at)
 
 
 def register_delta(state: Register, value: Plain, dot: Dot) -> Register:

@@ -16,11 +16,18 @@ from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.overlay import simulation as overlay_simulation
 from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE
-from cluster.experiments.overlay.world import OverlayWorld
+from cluster.experiments.overlay.world import OverlaySimulation
 from cluster.experiments.pairs import harness as pair_cluster
 from cluster.experiments.pairs import model as pair_record
-from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizRooms
-from cluster.experiments.pairs.model import Pair, PairClaim, PairRecord, PairRun, Progress, Variant
+from cluster.experiments.pairs.harness import POINTS, QUIET, PairCluster, QuizClient
+from cluster.experiments.pairs.model import (
+    AssertionResult,
+    Pair,
+    PairRecord,
+    PairRun,
+    Progress,
+    Variant,
+)
 from cluster.facts import Fact, MemberChanged, SuspicionRaised
 from cluster.sim.cluster import SimulatedCluster, TimedAnswer
 from cluster.sim.simulator import World
@@ -48,7 +55,7 @@ def play(current: Any) -> Callable[..., PairRecord]:
 def play_overlay(seed: int, note: Any, peers: int = overlay_simulation.PEERS) -> Any:
     run: Any = PairRun(seed)
     run.note = note
-    return overlay_simulation.run_overlay(run, peers)
+    return overlay_simulation.run_overlay_experiment(run, peers)
 
 
 def pair(current: type[Pair]) -> Any:
@@ -72,7 +79,7 @@ def check(
     unit: str = "",
     of: int,
     of_what: str,
-) -> PairClaim:
+) -> AssertionResult:
     return pair_record.check(text, (measured, relation, bound, unit), (of, of_what))
 
 
@@ -80,7 +87,7 @@ def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> Any:
     return replace(pair_cluster.room_call(room, body), again=again)
 
 
-def score(self: QuizRooms, asks: list[tuple[str, str]]) -> int:
+def score(self: QuizClient, asks: list[tuple[str, str]]) -> int:
     """Send correct answers to quiz rooms, and return the number of answers that were acknowledged."""
     before = sum(self.acknowledged.values())
     self.answer(asks)
@@ -175,7 +182,7 @@ class DetectionTimes(Struct):
     """Detection times by kind of failure."""
 
     falls: dict[str, Any] = {}
-    steps: tuple[pair_record.PairStep, ...] = ()
+    steps: tuple[pair_record.ExperimentStep, ...] = ()
 
     @property
     def silent(self) -> list[Any]:
@@ -192,6 +199,6 @@ class Crew(WorkerPool[Any, ArchitectureResult]):
         return super().play(orders)
 
 
-def mix_views(world: OverlayWorld, periods: int = 3) -> None:
+def mix_views(world: OverlaySimulation, periods: int = 3) -> None:
     """Run the overlay for several shuffle periods. This function exists for backward compatibility."""
     world.run(periods * 10 * SECOND)

@@ -12,7 +12,7 @@ from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan,
 from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
 from cluster.lab.quiz_load import LoadHistory
-from cluster.sim.clients.keys import values_of
+from cluster.sim.clients.keys import live_values
 from cluster.store.ring import fixed_master
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.typed_records import typed
@@ -63,7 +63,7 @@ def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperat
 
 
 def final_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, tuple[str, ...]]:
-    return {text_of(key): values_of(versions) for key, versions in read}
+    return {text_of(key): live_values(versions) for key, versions in read}
 
 
 def totals_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, int]:

@@ -12,15 +12,19 @@ from cluster.compat.adapters.operations import record_of
 from cluster.sim.clients.keys import KeyLog
 from cluster.sim.invariants import base as invariants
 from cluster.sim.invariants.durability import (
-    DeletionInvariant,
-    DotInvariant,
     HistoryInvariant,
-    OwnerInvariant,
-    SurvivalInvariant,
+    OwnerHasDataInvariant,
+    SafeDeletionInvariant,
+    UniqueDotInvariant,
+    WriteSurvivalInvariant,
 )
-from cluster.sim.invariants.nodes import FactInvariant, IncidentInvariant, QueueInvariant
-from cluster.sim.invariants.responses import AnswerInvariant
-from cluster.sim.invariants.typed_values import TypedValueInvariant
+from cluster.sim.invariants.nodes import (
+    FactConsistencyInvariant,
+    IncidentInvariant,
+    QueueLimitInvariant,
+)
+from cluster.sim.invariants.responses import ResponseInvariant
+from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.sim.simulator import World
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
@@ -45,11 +49,11 @@ def _of_trial(kind: type) -> property:
 
 
 # The attributes in which a trial kept its invariants.
-answers, queues = _of_trial(AnswerInvariant), _of_trial(QueueInvariant)
-dots, deletions = _of_trial(DotInvariant), _of_trial(DeletionInvariant)
-words, incidents = _of_trial(FactInvariant), _of_trial(IncidentInvariant)
-exact, outcome = _of_trial(TypedValueInvariant), _of_trial(SurvivalInvariant)
-judged, readable = _of_trial(HistoryInvariant), _of_trial(OwnerInvariant)
+answers, queues = _of_trial(ResponseInvariant), _of_trial(QueueLimitInvariant)
+dots, deletions = _of_trial(UniqueDotInvariant), _of_trial(SafeDeletionInvariant)
+words, incidents = _of_trial(FactConsistencyInvariant), _of_trial(IncidentInvariant)
+exact, outcome = _of_trial(CrdtValueInvariant), _of_trial(WriteSurvivalInvariant)
+judged, readable = _of_trial(HistoryInvariant), _of_trial(OwnerHasDataInvariant)
 
 
 class _Listener(invariants.Invariant):
@@ -63,7 +67,7 @@ class _Listener(invariants.Invariant):
         super().was_told(record_of(op), response)
 
 
-class Answers(_Listener, AnswerInvariant):
+class Answers(_Listener, ResponseInvariant):
     def __init__(self, world: World, write_quorum: int, lost_since: LostSince) -> None:
         super().__init__(_inputs(world, None, write_quorum, lost_since))
 
@@ -82,23 +86,23 @@ class Answers(_Listener, AnswerInvariant):
         self.check_all({})
 
 
-class Bounds(QueueInvariant):
+class Bounds(QueueLimitInvariant):
     def __init__(self, world: World) -> None:
         super().__init__(_inputs(world))
 
 
-class Deletions(DeletionInvariant):
+class Deletions(SafeDeletionInvariant):
     def __init__(self, world: World, lost_since: LostSince) -> None:
         super().__init__(_inputs(world, lost_since=lost_since))
 
-    store = DeletionInvariant.on_persist
+    store = SafeDeletionInvariant.on_persist
 
 
-class Dots(DotInvariant):
+class Dots(UniqueDotInvariant):
     def __init__(self) -> None:
         super().__init__(_inputs())
 
-    store = DotInvariant.on_persist
+    store = UniqueDotInvariant.on_persist
 
 
 class _OnHistory(_Listener):
@@ -111,11 +115,11 @@ class _OnKey(_OnHistory):
         self.check_key(key.decode(), final, where)
 
 
-class Exact(_OnKey, TypedValueInvariant):
+class Exact(_OnKey, CrdtValueInvariant):
     pass
 
 
-class Outcome(_OnKey, SurvivalInvariant):
+class Outcome(_OnKey, WriteSurvivalInvariant):
     pass
 
 
@@ -135,14 +139,14 @@ class Incidents(IncidentInvariant):
             raise invariants.InvariantBrokenError("incidents", problem)
 
 
-class Readable(_Listener, OwnerInvariant):
+class Readable(_Listener, OwnerHasDataInvariant):
     def __init__(self, world: World, history: KeyLog) -> None:
         super().__init__(replace(_inputs(world, history), failure_free=True))
 
-    hear = OwnerInvariant.on_fact
+    hear = OwnerHasDataInvariant.on_fact
 
 
-class Words(FactInvariant):
+class Words(FactConsistencyInvariant):
     def __init__(self, own: Callable[[NodeId, int], int | None]) -> None:
         super().__init__(_inputs())
         self._own = own
@@ -150,4 +154,4 @@ class Words(FactInvariant):
     def own_incarnation(self, name: NodeId, epoch: int) -> int | None:
         return self._own(name, epoch)
 
-    hear = FactInvariant.on_fact
+    hear = FactConsistencyInvariant.on_fact

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from cluster.analysis.history import OperationLog, text_of
 from cluster.compat.aliases import deprecated
-from cluster.sim.clients.keys import UPDATES, KeyLog, KeyOperation, values_of
+from cluster.sim.clients.keys import UPDATES, KeyLog, KeyOperation, live_values
 from cluster.sim.clients.rooms import RoomOperation
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.rooms import NO_TOKEN, Token
@@ -161,7 +161,7 @@ class _OpView(_View, Op):
     @read.setter
     def read(self, versions: Versions | None) -> None:
         self.record.read = versions
-        self.record.read_values = () if versions is None else values_of(versions)
+        self.record.read_values = () if versions is None else live_values(versions)
 
     @property
     def acks(self) -> int:

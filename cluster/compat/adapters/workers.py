@@ -116,7 +116,7 @@ def serve_trials() -> int:
 
 
 def serve_comparisons() -> int:
-    return serve_lines(compare.ComparisonJob, compare.play)
+    return serve_lines(compare.ComparisonJob, compare.simulate_and_evaluate)
 
 
 def serve_frames(source: BinaryIO, sink: BinaryIO) -> int:

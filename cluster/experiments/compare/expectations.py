@@ -15,7 +15,7 @@ from cluster.experiments.compare.results import (
     ScheduleName,
     result_violations,
 )
-from cluster.experiments.compare.schedules import CHURN_LASTING_US, LASTING_LEAST_US, Load
+from cluster.experiments.compare.schedules import CHURN_LASTING_US, LASTING_LEAST_US, WorkloadConfig
 from cluster.experiments.compare.simulated import ComparisonJob
 from cluster.sim.simulator import RandomStreams
 
@@ -50,7 +50,7 @@ def expectation_job(expectation: Expectation, seed: int) -> ComparisonJob:
     The workload is small, so that a thousand seeds can be run.
     """
     rng = RandomStreams(seed).stream("bars")
-    load = Load(
+    load = WorkloadConfig(
         requests_per_s=rng.randint(14, 30),
         keys=rng.randint(40, 200),
         hot_keys=rng.randint(2, 4),

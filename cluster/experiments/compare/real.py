@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.masters import spans_within
+from cluster.analysis.masters import clip_spans
 from cluster.api.client import Call
 from cluster.api.http_client import HttpApiClient, HttpApiError
 from cluster.config import SECOND, ArchitectureName
@@ -32,17 +32,17 @@ from cluster.experiments.compare.schedules import (
     SchedulePlan,
     plan,
     planned_requests,
-    with_master,
+    retarget_plan_to_master,
 )
 from cluster.experiments.compare.simulated import (
     ComparedRun,
     ComparisonJob,
-    OwnerMoves,
+    ReplicaMoveCounter,
     build_comparison,
-    discards_since,
+    build_run_history,
+    create_master_history,
+    discarded_writes_since,
     evaluate_run,
-    master_history,
-    run_history,
 )
 from cluster.facts import (
     Fact,
@@ -56,10 +56,10 @@ from cluster.facts import (
 )
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import NodeConnections
-from cluster.lab.lab_facts import LabError, LabFacts
+from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.messages import GetRequest, ReadResponse
 from cluster.runtime import clock
-from cluster.sim.clients.keys import values_of
+from cluster.sim.clients.keys import live_values
 from cluster.sim.faults import Episode
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import Address, NodeId
@@ -106,13 +106,13 @@ class FactSubscriptions:
         """Return the collected events, sorted by time."""
         return sorted(self._facts, key=lambda fact: (fact.at, fact.node, fact.seq))
 
-    def follow(self, lab: Lab, name: NodeId) -> None:
+    def subscribe_to_node(self, lab: Lab, name: NodeId) -> None:
         """Subscribe to a node's events. The subscription continues when the node restarts."""
         if name not in self._tasks:
             loop = asyncio.get_running_loop()
-            self._tasks[name] = loop.create_task(self._listen(lab, name))
+            self._tasks[name] = loop.create_task(self._collect_node_facts(lab, name))
 
-    async def _listen(self, lab: Lab, name: NodeId) -> None:
+    async def _collect_node_facts(self, lab: Lab, name: NodeId) -> None:
         since: tuple[int, int] | None = None
         while True:
             try:
@@ -165,12 +165,12 @@ class ProcessNodes:
 
     def after(self, delay: int, action: Callable[[], None]) -> None:
 
-        def due() -> None:
+        def run_action() -> None:
             self._timers.discard(handle)
             action()
 
         loop = asyncio.get_running_loop()
-        handle = loop.call_later(max(0, delay) / SECOND, due)
+        handle = loop.call_later(max(0, delay) / SECOND, run_action)
         self._timers.add(handle)
 
     def ask(self, name: str, request: Call, then: Callable[[Response | None], None]) -> None:
@@ -183,7 +183,7 @@ class ProcessNodes:
         task.add_done_callback(self._tasks.discard)
 
     async def call(self, name: str, request: Call) -> Response:
-        return await self._connections.to(NodeId(name), self.address(name)).call(request)
+        return await self._connections.connection_to(NodeId(name), self.address(name)).call(request)
 
     async def close(self) -> None:
         """Cancel all timers and pending requests, and close the connections."""
@@ -195,12 +195,12 @@ class ProcessNodes:
         await self._connections.close()
 
 
-class RealNodes(ProcessNodes):
+class LocalClusterNodes(ProcessNodes):
     """An adapter through which clients send requests to a local cluster. It uses the same clock as
     the cluster's event timestamps.
     """
 
-    def __init__(self, lab: Lab, witness: LabFacts) -> None:
+    def __init__(self, lab: Lab, witness: LabFactEmitter) -> None:
         super().__init__(lab.cluster)
         self._lab = lab
         self._lab_facts = witness
@@ -227,7 +227,7 @@ ElapsedCallback = Callable[[int], None]
 """Progress callback that receives the number of seconds of the schedule that have elapsed."""
 
 
-class RealComparison:
+class RealProcessComparison:
     """A test of one cluster architecture under one fault schedule. The nodes are real processes on
     this machine.
     """
@@ -236,10 +236,10 @@ class RealComparison:
         self._order = order
         self._plan = schedule_plan or plan(order.schedule, order.seed, order.lasting_us)
         self._subscriptions = FactSubscriptions()
-        self._lab_facts = LabFacts(self._subscriptions.apply_fact)
+        self._lab_facts = LabFactEmitter(self._subscriptions.apply_fact)
         options = LabOptions(nodes=len(FOUNDERS), seed=order.seed, architecture=order.architecture)
         self._lab = Lab(options, self._lab_facts)
-        self._nodes = RealNodes(self._lab, self._lab_facts)
+        self._nodes = LocalClusterNodes(self._lab, self._lab_facts)
         self._names: list[str] = list(FOUNDERS)
         self._episode_spans: list[tuple[int, int]] = []
         """Measured start and end of each fault episode, in microseconds since the clients started.
@@ -260,12 +260,12 @@ class RealComparison:
         order, nodes = self._order, self._nodes
         await self._lab.start()
         for name in FOUNDERS:
-            self._subscriptions.follow(self._lab, NodeId(name))
-        if not await self._lab.wait_until_serving() or await self._settle() is None:
+            self._subscriptions.subscribe_to_node(self._lab, NodeId(name))
+        if not await self._lab.wait_until_serving() or await self._wait_for_convergence() is None:
             raise LabError(f"The five {order.architecture} nodes did not become ready. Try again.")
         master = (await self._node_snapshot("n1")).followed_master.master
-        schedule_plan = self._plan = with_master(self._plan, master)
-        moves = OwnerMoves(
+        schedule_plan = self._plan = retarget_plan_to_master(self._plan, master)
+        moves = ReplicaMoveCounter(
             schedule_plan.witness, (await self._node_snapshot(schedule_plan.witness)).ring
         )
         messages = self._subscriptions.messages
@@ -276,7 +276,7 @@ class RealComparison:
         clients = ScheduledClients(nodes, self._names, requests, order.load)
         began = nodes.now
         clients.start()
-        fault_task = asyncio.ensure_future(self._run_episodes(began))
+        fault_task = asyncio.ensure_future(self._run_fault_episodes(began))
         try:
             while (elapsed_us := nodes.now - began) < schedule_plan.lasting_us + CLIENT_TIMEOUT_US:
                 on_progress(min(elapsed_us, schedule_plan.lasting_us) // SECOND)
@@ -287,15 +287,15 @@ class RealComparison:
         finally:
             fault_task.cancel()
         until = nodes.now
-        settled = await self._settle()
+        settled = await self._wait_for_convergence()
         final = await self._read_keys(sorted({planned.key for planned in requests}))
 
-        masters = master_history(self._lab.architecture)
+        masters = create_master_history(self._lab.architecture)
         for fact in self._subscriptions.facts():
             masters.apply_fact(fact)
             if fact.at > began:
                 moves.apply_fact(fact)
-        spans = spans_within(masters.spans, began, until)
+        spans = clip_spans(masters.spans, began, until)
         fault_span = (
             min(at for at, _ in self._episode_spans),
             max(end for _, end in self._episode_spans),
@@ -306,12 +306,12 @@ class RealComparison:
                 fault_period_us=(fault_span[0], min(fault_span[1], schedule_plan.lasting_us)),
             ),
             master=master,
-            evidence=run_history(order, schedule_plan, clients, spans, moves, final),
+            evidence=build_run_history(order, schedule_plan, clients, spans, moves, final),
             commits=tuple(clients.commits),
             settled_us=settled,
             messages=self._subscriptions.messages - messages,
             moves=moves,
-            discards=discards_since(masters, began),
+            discards=discarded_writes_since(masters, began),
         )
 
     async def _node_snapshot(self, name: str) -> SnapshotTaken:
@@ -319,16 +319,16 @@ class RealComparison:
 
     # --- faults --------------------------------------------------------------------------------
 
-    async def _run_episodes(self, start_us: int) -> None:
+    async def _run_fault_episodes(self, start_us: int) -> None:
         """Run each fault episode at its scheduled time. The episodes of a schedule don't overlap."""
         try:
             async with asyncio.TaskGroup() as episodes:
                 for episode in self._plan.episodes:
-                    episodes.create_task(self._run_episode(start_us, episode))
+                    episodes.create_task(self._run_fault_episode(start_us, episode))
         except ExceptionGroup as group:
             raise group.exceptions[0] from None
 
-    async def _run_episode(self, start_us: int, episode: Episode) -> None:
+    async def _run_fault_episode(self, start_us: int, episode: Episode) -> None:
         await self._sleep_until(start_us + episode.at)
         await self._inject_fault(episode)
         since = self._nodes.now - start_us
@@ -354,7 +354,7 @@ class RealComparison:
             case "join":
                 await lab.add()
                 self._names.append(name)
-                self._subscriptions.follow(lab, name)
+                self._subscriptions.subscribe_to_node(lab, name)
             case "partition":
                 await lab.links.partition((name, *map(NodeId, episode.peers)))
             case other:
@@ -372,7 +372,7 @@ class RealComparison:
 
     # --- convergence and final reads -----------------------------------------------------------
 
-    async def _settle(self) -> int | None:
+    async def _wait_for_convergence(self) -> int | None:
         """Wait for the cluster to converge. Return the elapsed microseconds, or None on timeout."""
         began = self._nodes.now
         while self._nodes.now - began < SETTLED_WITHIN_US:
@@ -402,16 +402,16 @@ class RealComparison:
         final: dict[str, tuple[str, ...]] = {}
         remaining = iter(enumerate(keys))
 
-        async def reader() -> None:
+        async def read_remaining_keys() -> None:
             for index, key in remaining:
                 for attempt in range(TRIES):
                     name = self._names[(index + attempt) % len(self._names)]
                     response = await self._nodes.call(name, GetRequest(key.encode()))
                     if isinstance(response, ReadResponse):
-                        final[key] = values_of(response.versions)
+                        final[key] = live_values(response.versions)
                         break
 
-        await asyncio.gather(*(reader() for _ in range(CONCURRENT_READS)))
+        await asyncio.gather(*(read_remaining_keys() for _ in range(CONCURRENT_READS)))
         return final
 
 
@@ -420,7 +420,7 @@ async def _fetch_snapshot(http_address: Address) -> SnapshotTaken:
         return (await client.snapshot())[1]
 
 
-async def compare_real(
+async def compare_on_real_processes(
     schedules: Sequence[ScheduleName],
     seed: int,
     architectures: Sequence[ArchitectureName],
@@ -450,6 +450,6 @@ async def compare_real(
 
             on_elapsed(0)
             order = ComparisonJob(schedule_plan.name, seed, name, duration_us)
-            rows.append(await RealComparison(order).play(on_elapsed))
+            rows.append(await RealProcessComparison(order).play(on_elapsed))
             completed_s += schedule_plan.lasting_us // SECOND
         yield replace(build_comparison(schedule_plan.name, seed, duration_us, rows), real=True)

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.masters import DiscardedWrites, MasterSpan
-from cluster.analysis.measures import KeyMoves, Measures
+from cluster.analysis.measures import KeyMoves, RunMetrics
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.values.members import NodeId
 
@@ -33,7 +33,7 @@ run.
 """
 
 
-class ScheduleMark(Struct, frozen=True):
+class ScheduleEvent(Struct, frozen=True):
     """A labelled event in a fault schedule. The event happens at the same time for every
     architecture.
     """
@@ -62,7 +62,7 @@ class RegisterVerdict(Struct, frozen=True):
     """Description of the first anomaly."""
 
 
-class NodeAnswers(Struct, frozen=True):
+class NodeRequestCounts(Struct, frozen=True):
     """The number of requests that one node received while a fault was active, and how many of them
     succeeded.
     """
@@ -82,13 +82,13 @@ class ArchitectureResult(Struct, frozen=True):
     """The master when the clients started, or empty if there is none. It receives the faults
     planned for n1.
     """
-    measures: Measures
+    measures: RunMetrics
     """Availability (overall and per `BUCKET_US`), longest outage, lost writes, stale reads and time
     with two masters.
     """
     during: OutcomeCounts
     """Outcomes of the operations that started during the fault."""
-    asked: tuple[NodeAnswers, ...]
+    asked: tuple[NodeRequestCounts, ...]
     """Request counts during the fault for each node, sorted by node name."""
     moved: KeyMoves
     """Total partition replicas moved over all ring changes, as seen by a node without faults. A
@@ -128,7 +128,7 @@ class ArchitectureResult(Struct, frozen=True):
         """Fraction of all partition replicas that moved. It can exceed 1 if replicas moved
         repeatedly.
         """
-        return self.moved.replicas_share
+        return self.moved.moved_replicas_fraction
 
 
 class Comparison(Struct, frozen=True):
@@ -144,7 +144,7 @@ class Comparison(Struct, frozen=True):
     """Average number of operations that the clients attempted per second, equal for all
     architectures.
     """
-    marks: tuple[ScheduleMark, ...]
+    marks: tuple[ScheduleEvent, ...]
     hurt_us: tuple[int, int]
     """Start and end time of the fault, which is the period that `ArchitectureResult.during` covers.
     """
@@ -204,16 +204,16 @@ HANDOVER_OVERLAP_US: Final = 50 * MS
 """Overlap between two masters, in microseconds, below which it counts as a normal handover."""
 
 
-def percent(share: float) -> str:
+def percent(fraction: float) -> str:
     """Format a fraction as a percentage. Only exactly 0 and 1 appear as 0 % and 100 %, so 0.9999
     becomes "99.9 %".
     """
-    value = 100 * share
+    value = 100 * fraction
     if 0 < value < 100:
         value = min(max(value, 0.1), 99.9)
     return f"{value:.1f} %" if 0 < value < 100 else f"{value:.0f} %"
 
 
-def seconds(us: int) -> str:
+def format_duration(us: int) -> str:
     """Format a duration in seconds, or in milliseconds if it would otherwise round to zero."""
     return f"{us / MS:.0f} ms" if MS <= us < HANDOVER_OVERLAP_US else f"{us / SECOND:.1f} s"

@@ -1,7 +1,7 @@
 """Fault schedules and client workloads, which are identical for every compared architecture.
 
 A cluster starts with the five nodes n1 to n5. Faults for the master target n1, even in an
-architecture without a master. If the nodes elect a different master, `with_master` swaps its role
+architecture without a master. If the nodes elect a different master, `retarget_plan_to_master` swaps its role
 with n1. Each schedule has a fault-free start, the fault, and a fault-free end of `AFTER_US` during
 which the workload continues. The seed varies the times slightly, and chooses the target node if the
 schedule doesn't fix it.
@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation
 from cluster.config import MS, SECOND
-from cluster.experiments.compare.results import ScheduleMark, ScheduleName
+from cluster.experiments.compare.results import ScheduleEvent, ScheduleName
 from cluster.messages import GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.clients.base import Nodes
 from cluster.sim.clients.keys import KeyClients, KeyOperation
@@ -71,7 +71,7 @@ class SchedulePlan(Struct, frozen=True):
     episodes: tuple[Episode, ...]
     fault_period_us: tuple[int, int]
     """Start of the first fault episode and end of the last one."""
-    marks: tuple[ScheduleMark, ...]
+    marks: tuple[ScheduleEvent, ...]
     witness: str
     """A node that has no faults and is on the majority side of any network partition."""
 
@@ -98,12 +98,12 @@ def plan(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
         lasting_us=duration_us,
         episodes=episodes,
         fault_period_us=(begins, last),
-        marks=_marks(episodes, duration_us),
-        witness=_choose_witness(episodes),
+        marks=_schedule_events(episodes, duration_us),
+        witness=_choose_unaffected_node(episodes),
     )
 
 
-def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
+def retarget_plan_to_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
     """Adapt a fault plan to the node that is actually the master. Plans assume that n1 is the
     master, so the returned copy swaps n1 and `master`.
 
@@ -119,7 +119,7 @@ def with_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
     episodes = tuple(
         replace(e, subject=swap(e.subject), peers=tuple(map(swap, e.peers))) for e in plan.episodes
     )
-    marks = _marks(episodes, plan.lasting_us)
+    marks = _schedule_events(episodes, plan.lasting_us)
     return replace(plan, episodes=episodes, marks=marks, witness=swap(plan.witness))
 
 
@@ -170,18 +170,18 @@ def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[Episode, .
     return tuple(episodes)
 
 
-def _choose_witness(episodes: tuple[Episode, ...]) -> str:
+def _choose_unaffected_node(episodes: tuple[Episode, ...]) -> str:
     targets = {episode.subject for episode in episodes}
     return next(name for name in reversed(FOUNDERS) if name not in targets)
 
 
-def _marks(episodes: tuple[Episode, ...], duration_us: int) -> tuple[ScheduleMark, ...]:
-    marks: list[ScheduleMark] = []
+def _schedule_events(episodes: tuple[Episode, ...], duration_us: int) -> tuple[ScheduleEvent, ...]:
+    marks: list[ScheduleEvent] = []
     for episode in episodes:
         start_label, end_label = _episode_labels(episode)
-        marks.append(ScheduleMark(episode.at, start_label, harm=True))
+        marks.append(ScheduleEvent(episode.at, start_label, harm=True))
         if episode.ends < duration_us:
-            marks.append(ScheduleMark(episode.ends, end_label, harm=False))
+            marks.append(ScheduleEvent(episode.ends, end_label, harm=False))
     return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
 
@@ -211,7 +211,7 @@ AVOID_NODE_US: Final = SECOND
 """Microseconds for which clients avoid a node after a timeout, if other nodes are available."""
 
 
-class Load(Struct, frozen=True):
+class WorkloadConfig(Struct, frozen=True):
     """The parameters of the client workload in a comparison."""
 
     requests_per_s: int = 24
@@ -238,7 +238,7 @@ class PlannedRequest(Struct, frozen=True):
     """Random seed for choosing the nodes that receive the request."""
 
 
-class Commit(Struct, frozen=True):
+class CommittedVersion(Struct, frozen=True):
     """The version that a master assigned to an acknowledged write. `actor` identifies the master
     and its term.
     """
@@ -249,7 +249,9 @@ class Commit(Struct, frozen=True):
     """Number of the client operation that made the write."""
 
 
-def planned_requests(rng: Random, load: Load, duration_us: int) -> tuple[PlannedRequest, ...]:
+def planned_requests(
+    rng: Random, load: WorkloadConfig, duration_us: int
+) -> tuple[PlannedRequest, ...]:
     """Generate all requests of a run, sorted by time in microseconds since the clients started."""
     requests: list[PlannedRequest] = []
     at = 1
@@ -271,7 +273,7 @@ class ScheduledClients(KeyClients):
     counts_late_acks = False
 
     def __init__(
-        self, nodes: Nodes, names: list[str], plan: tuple[PlannedRequest, ...], load: Load
+        self, nodes: Nodes, names: list[str], plan: tuple[PlannedRequest, ...], load: WorkloadConfig
     ) -> None:
         super().__init__(nodes, names, CLIENT_TIMEOUT_US)
         self.listeners.append(self)
@@ -283,7 +285,7 @@ class ScheduledClients(KeyClients):
         """Hot keys that a client is currently writing."""
         self._avoid_until: dict[str, int] = {}
         self._began = 0
-        self.commits: list[Commit] = []
+        self.commits: list[CommittedVersion] = []
         """The version that the master assigned to each acknowledged write."""
 
     def start(self) -> None:
@@ -316,23 +318,23 @@ class ScheduledClients(KeyClients):
             self._writers.add(planned.key)
         rng = Random(planned.routing_seed)
 
-        def finish(_op: KeyOperation) -> None:
+        def finish_request(_op: KeyOperation) -> None:
             if hot and writes:
                 self._writers.discard(planned.key)
             heappush(self._idle_clients, client)
 
-        def write(read: KeyOperation) -> None:
+        def write_after_read(read: KeyOperation) -> None:
             if read.read is None or not writes:
-                finish(read)
+                finish_request(read)
                 return
             op = self.history.begin_operation(
                 client, "write", planned.key, self.now, read=read.read
             )
             request = PutRequest(planned.key.encode(), op.value.encode(), "text/plain", op.context)
-            self.attempt(op, request, rng, finish)
+            self.attempt(op, request, rng, finish_request)
 
         read = self.history.begin_operation(client, "read", planned.key, self.now)
-        self.attempt(read, GetRequest(planned.key.encode()), rng, write)
+        self.attempt(read, GetRequest(planned.key.encode()), rng, write_after_read)
 
     # --- one operation -------------------------------------------------------------------------
 
@@ -363,4 +365,4 @@ class ScheduledClients(KeyClients):
     def wrote(self, op: KeyOperation, response: WriteResponse) -> None:
         if len(response.context) == 1:
             (actor, seq), *_ = response.context.items()
-            self.commits.append(Commit(actor, seq, op.number))
+            self.commits.append(CommittedVersion(actor, seq, op.number))

@@ -4,7 +4,7 @@
 planned faults, heals them, reads every key back and evaluates the history. The result depends only
 on the schedule, the seed and the load.
 
-`compare` and `compare_all` collect the results for a schedule. The `real` module runs the same
+`compare_architectures` and `compare_all` collect the results for a schedule. The `real` module runs the same
 comparison on real processes.
 """
 
@@ -19,15 +19,15 @@ from msgspec.structs import replace
 from cluster.analysis.availability import OutcomeCounts
 from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
-from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, spans_within
-from cluster.analysis.measures import KeyMoves, count_moves, measure
+from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, clip_spans
+from cluster.analysis.measures import KeyMoves, compute_run_metrics, count_moves
 from cluster.config import DEMO, MS, SECOND, ArchitectureConfig, ArchitectureName, ObserveConfig
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
     BUCKET_US,
     ArchitectureResult,
     Comparison,
-    NodeAnswers,
+    NodeRequestCounts,
     Progress,
     RegisterVerdict,
     ScheduleName,
@@ -36,19 +36,19 @@ from cluster.experiments.compare.schedules import (
     CLIENT_TIMEOUT_US,
     FOUNDERS,
     SCHEDULE_DESCRIPTIONS,
-    Commit,
-    Load,
+    CommittedVersion,
     ScheduledClients,
     SchedulePlan,
+    WorkloadConfig,
     plan,
     planned_requests,
-    with_master,
+    retarget_plan_to_master,
 )
-from cluster.experiments.compare.summary import verdict
+from cluster.experiments.compare.summary import summarize_result
 from cluster.facts import Fact, RingChanged
 from cluster.messages import GetRequest
 from cluster.sim.cluster import NotReachedError, SimulatedCluster
-from cluster.sim.faults import EpisodeInjector
+from cluster.sim.faults import FaultEpisodeInjector
 from cluster.sim.network import LinkConditions
 from cluster.sim.simulator import RandomStreams, World
 from cluster.sim.workers import WorkerPool
@@ -64,7 +64,7 @@ that moves. A sample of keys would give only an estimate.
 """
 
 
-def master_history(architecture: ArchitectureConfig) -> MasterHistory:
+def create_master_history(architecture: ArchitectureConfig) -> MasterHistory:
     """Create a record of which nodes act as master. If the architecture has a fixed master, the
     record starts with that node.
     """
@@ -72,14 +72,14 @@ def master_history(architecture: ArchitectureConfig) -> MasterHistory:
     return MasterHistory(fixed_master(architecture) if fixed else NOBODY)
 
 
-def discards_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
+def discarded_writes_since(masters: MasterHistory, since: int) -> tuple[DiscardedWrites, ...]:
     """Return the reports of writes that a master discarded. The timestamps are shifted so that the
     time `since` becomes 1.
     """
     return tuple(replace(discard, at=discard.at - since + 1) for discard in masters.discards)
 
 
-class OwnerMoves:
+class ReplicaMoveCounter:
     """Counts how many partition replicas move between nodes during a run. The count is based on the
     hash ring changes that a single node reports.
     """
@@ -97,7 +97,7 @@ class OwnerMoves:
             case _:
                 pass
 
-    def total(self) -> KeyMoves:
+    def total_moves(self) -> KeyMoves:
         """Return the total number of replicas moved by all ring changes, together with the number
         of replicas in the latest ring.
         """
@@ -148,10 +148,10 @@ class ComparedCluster:
         slowest = RandomStreams(plan.seed).stream("weather").choice(SLOWEST_US)
         self.world = World(plan.seed, config, LinkConditions(latency_us=(150, slowest)))
         self.plan = plan
-        self.faults = EpisodeInjector(self.world, ())
+        self.faults = FaultEpisodeInjector(self.world, ())
         self.cluster = SimulatedCluster(self.world, self.faults.expected)
 
-    def start_founders(self) -> None:
+    def start_initial_nodes(self) -> None:
         """Start the initial nodes and wait until they are ready. Raises NotFormedError on timeout."""
         self.faults.start_initial_nodes(list(FOUNDERS))
         if not self.world.until(self.is_stable, FORMED_WITHIN_US):
@@ -159,7 +159,7 @@ class ComparedCluster:
             raise NotFormedError(
                 f"seed {self.world.seed}: the five {kind} nodes failed to form a cluster"
             )
-        self.plan = with_master(self.plan, self.master)
+        self.plan = retarget_plan_to_master(self.plan, self.master)
         self.faults.set_episodes(self.plan.episodes)
 
     @property
@@ -185,12 +185,12 @@ class ComparedCluster:
         """
         encoded_keys = [key.encode() for key in keys]
 
-        def settled() -> bool:
+        def has_converged() -> bool:
             return self.is_stable() and not self.cluster.divergent_keys(encoded_keys)
 
         try:
             return self.cluster.wait(
-                settled, SETTLED_WITHIN_US, "all replicas are equal", POLL_INTERVAL_US
+                has_converged, SETTLED_WITHIN_US, "all replicas are equal", POLL_INTERVAL_US
             )
         except NotReachedError:
             return None
@@ -208,7 +208,7 @@ class ComparedCluster:
                 for index, key in enumerate(missing)
             ]
             try:
-                responses = self.cluster.ask_all(requests, CONCURRENT_READS)
+                responses = self.cluster.send_requests(requests, CONCURRENT_READS)
             except NotReachedError:
                 continue
             for key, response in zip(missing, responses, strict=True):
@@ -219,7 +219,7 @@ class ComparedCluster:
 
 SIBLING_ARCHITECTURES: frozenset[ArchitectureName] = frozenset({"single", "primary", "masterless"})
 """Architectures that keep concurrent writes as siblings. In the others, the last write wins."""
-DEFAULT_LOAD = Load()
+DEFAULT_LOAD = WorkloadConfig()
 
 
 class ComparisonJob(Struct, frozen=True):
@@ -230,7 +230,7 @@ class ComparisonJob(Struct, frozen=True):
     architecture: ArchitectureName
     lasting_us: int = 0
     """Duration of the workload in microseconds, or 0 for the schedule's default."""
-    load: Load = DEFAULT_LOAD
+    load: WorkloadConfig = DEFAULT_LOAD
 
 
 class ComparedRun(Struct, frozen=True):
@@ -239,14 +239,14 @@ class ComparedRun(Struct, frozen=True):
     plan: SchedulePlan
     master: NodeId
     evidence: RunHistory
-    commits: tuple[Commit, ...]
+    commits: tuple[CommittedVersion, ...]
     settled_us: int | None
     messages: int
-    moves: OwnerMoves
+    moves: ReplicaMoveCounter
     discards: tuple[DiscardedWrites, ...]
 
 
-def play(order: ComparisonJob) -> ArchitectureResult:
+def simulate_and_evaluate(order: ComparisonJob) -> ArchitectureResult:
     """Run one simulation and return its evaluated result."""
     return evaluate_run(order.architecture, run(order))
 
@@ -259,16 +259,16 @@ def run(order: ComparisonJob) -> ComparedRun:
         order.architecture, plan(order.schedule, order.seed, order.lasting_us)
     )
     world = compared.world
-    masters = master_history(compared.architecture)
+    masters = create_master_history(compared.architecture)
     world.watchers.append(masters.apply_fact)
-    compared.start_founders()
+    compared.start_initial_nodes()
     schedule_plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
     rng = RandomStreams(order.seed).stream("wishes")
     requests = planned_requests(rng, order.load, schedule_plan.lasting_us)
     keys = sorted({planned.key for planned in requests})
     clients = ScheduledClients(world, compared.faults.expected, requests, order.load)
-    moves = OwnerMoves(
+    moves = ReplicaMoveCounter(
         schedule_plan.witness, compared.cluster.node(schedule_plan.witness).placement.table()
     )
     world.watchers.append(moves.apply_fact)
@@ -281,31 +281,31 @@ def run(order: ComparisonJob) -> ComparedRun:
     compared.faults.heal()
     settled = compared.settle(keys)
     final = compared.read(keys)
-    spans = spans_within(masters.spans, began, until)
-    evidence = run_history(order, schedule_plan, clients, spans, moves, final)
-    discards = discards_since(masters, began)
+    spans = clip_spans(masters.spans, began, until)
+    evidence = build_run_history(order, schedule_plan, clients, spans, moves, final)
+    discards = discarded_writes_since(masters, began)
     commits = tuple(clients.commits)
     return ComparedRun(schedule_plan, master, evidence, commits, settled, messages, moves, discards)
 
 
-def run_history(
-    order: ComparisonJob,
+def build_run_history(
+    job: ComparisonJob,
     schedule_plan: SchedulePlan,
     clients: ScheduledClients,
     master_spans: tuple[MasterSpan, ...],
-    moves: OwnerMoves,
-    final: dict[str, tuple[str, ...]],
+    moves: ReplicaMoveCounter,
+    final_values: dict[str, tuple[str, ...]],
 ) -> RunHistory:
     """Collect a run's client operations and other observations into a history for the consistency
-    checks. `final` contains each key's values at the end of the run.
+    checks. `final_values` contains each key's values at the end of the run.
     """
     return RunHistory(
         operations=clients.finished_operations(),
         master_spans=master_spans,
-        final=final,
+        final=final_values,
         owners_before=moves.first,
         owners_after=moves.last,
-        siblings=order.architecture in SIBLING_ARCHITECTURES,
+        siblings=job.architecture in SIBLING_ARCHITECTURES,
         began=1,
         until=schedule_plan.lasting_us,
     )
@@ -314,10 +314,10 @@ def run_history(
 def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
     """Compute the availability, data loss and consistency results of one run."""
     evidence, fault_span = run.evidence, run.plan.fault_period_us
-    measures = measure(evidence, BUCKET_US)
+    measures = compute_run_metrics(evidence, BUCKET_US)
     during = [op for op in evidence.operations if fault_span[0] <= op.invoked < fault_span[1]]
     per_node = tuple(
-        NodeAnswers(
+        NodeRequestCounts(
             node=node,
             tried=len(node_operations),
             ok=sum(op.outcome == "ok" for op in node_operations),
@@ -326,14 +326,14 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
         for node in sorted({op.node for op in during if op.node})
         if (node_operations := [op for op in during if op.node == node])
     )
-    terms = masters_of_terms(run.commits) if architecture not in SIBLING_ARCHITECTURES else {}
+    terms = masters_by_term(run.commits) if architecture not in SIBLING_ARCHITECTURES else {}
     row = ArchitectureResult(
         architecture=architecture,
         master=run.master,
         measures=measures,
         during=_count_outcomes(fault_span[0], during),
         asked=per_node,
-        moved=run.moves.total(),
+        moved=run.moves.total_moves(),
         reigns=evidence.master_spans,
         discards=run.discards,
         commit_terms=len(terms),
@@ -343,10 +343,10 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
         verdict="",
         messages=run.messages,
     )
-    return replace(row, verdict=verdict(row, run.plan))
+    return replace(row, verdict=summarize_result(row, run.plan))
 
 
-def masters_of_terms(commits: Iterable[Commit]) -> dict[int, set[str]]:
+def masters_by_term(commits: Iterable[CommittedVersion]) -> dict[int, set[str]]:
     """Return, for each election term, the names of the masters that committed writes. The name and
     the term are parsed from the actor in each write's `WriteStamp`.
     """
@@ -382,7 +382,7 @@ def _count_outcomes(start_us: int, operations: list[ClientOperation]) -> Outcome
     )
 
 
-FUNCTION: Final = "cluster.experiments.compare.simulated:play"
+FUNCTION: Final = "cluster.experiments.compare.simulated:simulate_and_evaluate"
 """Import path of the function that a worker process calls for each `ComparisonJob`."""
 JOBS: Final = 2
 """Default number of simulations that run in parallel."""
@@ -392,7 +392,7 @@ def ignore_progress(_done: int, _total: int, _label: str) -> None:
     """Discard a progress report. This is the default progress callback."""
 
 
-def compare(
+def compare_architectures(
     schedule: ScheduleName,
     seed: int,
     architectures: Sequence[ArchitectureName] = ARCHITECTURES,
@@ -405,7 +405,7 @@ def compare(
     rows: list[ArchitectureResult] = []
     for name in architectures:
         on_progress(len(rows), len(architectures), f"{schedule}: {name}")
-        rows.append(play(ComparisonJob(schedule, seed, name, duration_us)))
+        rows.append(simulate_and_evaluate(ComparisonJob(schedule, seed, name, duration_us)))
     return build_comparison(schedule, seed, duration_us, rows)
 
 
@@ -443,8 +443,8 @@ def build_comparison(
     schedule: ScheduleName,
     seed: int,
     duration_us: int,
-    rows: Sequence[ArchitectureResult],
-    load: Load = DEFAULT_LOAD,
+    results: Sequence[ArchitectureResult],
+    load: WorkloadConfig = DEFAULT_LOAD,
 ) -> Comparison:
     """Build a `Comparison` from the results of several architectures under the same faults and
     random seed. The comparison includes a description of the fault schedule.
@@ -462,5 +462,5 @@ def build_comparison(
         rate_per_s=round(operations * SECOND / schedule_plan.lasting_us, 1),
         marks=schedule_plan.marks,
         hurt_us=schedule_plan.fault_period_us,
-        rows=tuple(rows),
+        rows=tuple(results),
     )

@@ -5,14 +5,14 @@ from __future__ import annotations
 from cluster.experiments.compare.results import (
     HANDOVER_OVERLAP_US,
     ArchitectureResult,
-    NodeAnswers,
+    NodeRequestCounts,
+    format_duration,
     percent,
-    seconds,
 )
 from cluster.experiments.compare.schedules import SchedulePlan
 
 
-def verdict(result: ArchitectureResult, plan: SchedulePlan) -> str:
+def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
     """Return a one-sentence summary of an architecture's result, with the worst problems first.
 
     Lost writes come before failed requests. If no writes were lost, the summary says so, because
@@ -22,7 +22,7 @@ def verdict(result: ArchitectureResult, plan: SchedulePlan) -> str:
         *_describe_losses(result),
         _describe_availability(result, plan),
         *_describe_anomalies(result),
-        *_describe_moves(result),
+        *_describe_replica_moves(result),
     ]
     if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
@@ -40,7 +40,7 @@ def _describe_losses(result: ArchitectureResult) -> list[str]:
         reason = _describe_loss_cause(result)
         parts.append(f"{lost}: {reason}" if reason else lost)
     elif measures.dual_master_us:
-        parts.append(f"had two masters for {seconds(measures.dual_master_us)}")
+        parts.append(f"had two masters for {format_duration(measures.dual_master_us)}")
     if measures.unread:
         parts.append(
             f"could not read back {measures.unread:,} of {_format_write_count(measures.acknowledged)}"
@@ -54,7 +54,7 @@ def _describe_loss_cause(result: ArchitectureResult) -> str:
     """
     parts: list[str] = []
     if result.measures.dual_master_us >= HANDOVER_OVERLAP_US:
-        parts.append(f"two masters for {seconds(result.measures.dual_master_us)}")
+        parts.append(f"two masters for {format_duration(result.measures.dual_master_us)}")
     for node, master in sorted(
         {(discard.node, discard.master) for discard in result.discards if discard.count}
     ):
@@ -72,7 +72,7 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
     also mentions the nodes that served no requests.
     """
     started_at, ended = plan.fault_period_us
-    span = seconds(ended - started_at)
+    span = format_duration(ended - started_at)
     share = result.during.share
     if share is None:
         return "received no requests"
@@ -88,7 +88,7 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
     return description
 
 
-def writes_on_both_sides(node_counts: tuple[NodeAnswers, ...], plan: SchedulePlan) -> bool:
+def writes_on_both_sides(node_counts: tuple[NodeRequestCounts, ...], plan: SchedulePlan) -> bool:
     """Return whether nodes on both sides of the network partition acknowledged writes during the
     partition.
     """
@@ -117,6 +117,6 @@ def _format_read_count(count: int) -> str:
     return "1 read" if count == 1 else f"{count:,} reads"
 
 
-def _describe_moves(result: ArchitectureResult) -> list[str]:
+def _describe_replica_moves(result: ArchitectureResult) -> list[str]:
     share = percent(result.moved_share)
     return [f"moved {share} of all replicas"] if result.moved.replicas_moved else []

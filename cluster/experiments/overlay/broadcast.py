@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.config import TreeConfig
+from cluster.config import PlumtreeConfig
 from cluster.experiments.overlay.messages import (
     BroadcastMessage,
     DeliverBroadcast,
@@ -41,7 +41,7 @@ class Plumtree:
     which replaces long eager paths with shorter lazy ones, is omitted.
     """
 
-    def __init__(self, name: PeerId, config: TreeConfig) -> None:
+    def __init__(self, name: PeerId, config: PlumtreeConfig) -> None:
         self.name = name
         self._config = config
         self.eager: dict[PeerId, None] = {}
@@ -114,16 +114,16 @@ class Plumtree:
                 if cached is not None:
                     self._send(sender, EagerPush(cached.broadcast, cached.hops + 1))
             case Prune():
-                self._make_lazy(sender)
+                self._move_to_lazy_peers(sender)
         return self._take_effects()
 
     def on_timer(self, timer: OverlayTimer, now: int) -> list[TreeEffect]:
         self._now = now
         kind, dot = timer
         if dot is None:
-            self._announce()
+            self._send_announcements()
         elif kind == MISSING:
-            self._request_missing(dot)
+            self._request_missing_broadcast(dot)
         return self._take_effects()
 
     def _on_gossip(self, message: EagerPush, dot: Dot, sender: PeerId) -> None:
@@ -132,7 +132,7 @@ class Plumtree:
             # Prune the link even if this copy was requested, because a duplicate implies a
             # redundant link.
             if sender in self.eager:
-                self._make_lazy(sender)
+                self._move_to_lazy_peers(sender)
                 self._send(sender, Prune())
             return
         if sender in self.lazy:
@@ -170,14 +170,14 @@ class Plumtree:
             self._announcing = True
             self._effects.append(WakeAt(LAZY, self._now + config.lazy_period_us))
 
-    def _make_lazy(self, peer: PeerId) -> None:
+    def _move_to_lazy_peers(self, peer: PeerId) -> None:
         if peer in self.eager:
             del self.eager[peer]
             self.lazy[peer] = None
 
     # --- recovery of missing broadcasts -------------------------------------------------------
 
-    def _announce(self) -> None:
+    def _send_announcements(self) -> None:
         unannounced, self._unannounced, self._announcing = self._unannounced, {}, False
         for peer, dots in unannounced.items():
             self._send(peer, IHave(tuple(dots)))
@@ -194,7 +194,7 @@ class Plumtree:
         if sender not in announcers and len(announcers) < self._config.announcers_max:
             announcers.append(sender)
 
-    def _request_missing(self, dot: Dot) -> None:
+    def _request_missing_broadcast(self, dot: Dot) -> None:
         """Request a broadcast that was announced but has not arrived. The request goes to the first
         peer that announced it. If that peer doesn't deliver in time, a timer tries the next one.
         """
@@ -230,7 +230,7 @@ class Flooding:
     itself.
     """
 
-    def __init__(self, name: PeerId, config: TreeConfig, *, relays: bool = True) -> None:
+    def __init__(self, name: PeerId, config: PlumtreeConfig, *, relays: bool = True) -> None:
         self.name = name
         self._relays = relays
         self._seen_max = config.seen_max
@@ -238,7 +238,7 @@ class Flooding:
 
     def publish(self, broadcast: BroadcastMessage, neighbours: list[PeerId]) -> list[TreeEffect]:
         """Send this peer's own broadcast to all neighbours, and deliver it locally."""
-        self._remember(broadcast.dot)
+        self._mark_seen(broadcast.dot)
         onward = FloodCopy(broadcast, 1)
         return [
             *(SendToPeer(peer, onward) for peer in neighbours),
@@ -251,14 +251,14 @@ class Flooding:
         dot = message.broadcast.dot
         if dot in self._seen:
             return [DuplicateBroadcast(dot, sender)]
-        self._remember(dot)
+        self._mark_seen(dot)
         effects: list[TreeEffect] = []
         if self._relays:
             onward = FloodCopy(message.broadcast, message.hops + 1)
             effects += [SendToPeer(peer, onward) for peer in neighbours if peer != sender]
         return [*effects, DeliverBroadcast(message.broadcast, sender, message.hops)]
 
-    def _remember(self, dot: Dot) -> None:
+    def _mark_seen(self, dot: Dot) -> None:
         self._seen[dot] = None
         if len(self._seen) > self._seen_max:
             del self._seen[next(iter(self._seen))]

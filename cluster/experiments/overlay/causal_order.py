@@ -14,7 +14,7 @@ too many dependencies ("long"), or there are too many authors ("stranger").
 """
 
 
-class CausalOrder:
+class CausalDeliveryBuffer:
     """A buffer that delivers broadcasts in causal order: each broadcast waits for all those that
     its author had already received or sent.
 

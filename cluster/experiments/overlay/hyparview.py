@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from cluster.config import ViewConfig
+from cluster.config import HyParViewConfig
 from cluster.experiments.overlay.messages import (
     AcceptLink,
     DropLink,
@@ -45,7 +45,7 @@ class PartialView:
     The driver detects failures and reports them by calling `on_link_lost`.
     """
 
-    def __init__(self, name: PeerId, config: ViewConfig, rng: Random) -> None:
+    def __init__(self, name: PeerId, config: HyParViewConfig, rng: Random) -> None:
         self.name = name
         self._config = config
         self._rng = rng
@@ -89,13 +89,13 @@ class PartialView:
         self._now = now
         match message:
             case JoinOverlay(number):
-                self._announce(sender)
-                self._link(sender, AcceptLink(number))
+                self._send_forward_joins(sender)
+                self._add_neighbour(sender, AcceptLink(number))
             case ForwardJoin(newcomer, hops):
                 self._on_forward_join(newcomer, hops, sender)
             case RequestLink(number, must):
                 if must or sender in self.active or len(self.active) < self._config.active_max:
-                    self._link(sender, AcceptLink(number))
+                    self._add_neighbour(sender, AcceptLink(number))
                 else:
                     self._send(sender, RefuseLink(number))
             case AcceptLink(number):
@@ -103,9 +103,9 @@ class PartialView:
             case RefuseLink(number):
                 self._on_refuse(sender, number)
             case DropLink():
-                self._unlink(sender)
+                self._remove_neighbour(sender)
                 self._add_passive(sender)
-                self._promote_below(self._config.active_min)
+                self._promote_if_too_few_links(self._config.active_min)
             case Shuffle(origin, hops, names):
                 self._on_shuffle(origin, hops, names, sender)
             case ShuffleReply(names):
@@ -118,10 +118,10 @@ class PartialView:
         self.passive.pop(peer, None)
         was_pending = self._pending_requests.pop(peer, None) is not None
         if peer in self.active:
-            self._unlink(peer)
-            self._promote()
+            self._remove_neighbour(peer)
+            self._promote_passive_peer()
         elif was_pending:
-            self._promote()
+            self._promote_passive_peer()
         return self._take_effects()
 
     def on_timer(self, timer: tuple[str, None], now: int) -> list[ViewEffect]:
@@ -132,12 +132,12 @@ class PartialView:
         config = self._config
         if timer == SHUFFLE:
             self._set_timer(SHUFFLE, config.shuffle_period_us)
-            self._shuffle()
+            self._start_peer_shuffle()
         else:
             self._set_timer(PROMOTE, config.promote_period_us)
             self._pending_requests = {p: a for p, a in self._pending_requests.items() if a[1] > now}
             self._rejected_by.clear()
-            self._promote_below(config.active_min)
+            self._promote_if_too_few_links(config.active_min)
             if not self.active and not self._pending_requests and self._contacts:
                 self._join(self._rng.choice(self._contacts))
         return self._take_effects()
@@ -145,9 +145,9 @@ class PartialView:
     # --- joining ------------------------------------------------------------------------------
 
     def _join(self, contact: PeerId) -> None:
-        self._send(contact, JoinOverlay(self._register_request(contact)))
+        self._send(contact, JoinOverlay(self._register_link_request(contact)))
 
-    def _register_request(self, peer: PeerId) -> int:
+    def _register_link_request(self, peer: PeerId) -> int:
         self._request_number += 1
         self._pending_requests[peer] = (
             self._request_number,
@@ -155,7 +155,7 @@ class PartialView:
         )
         return self._request_number
 
-    def _announce(self, newcomer: PeerId) -> None:
+    def _send_forward_joins(self, newcomer: PeerId) -> None:
         for peer in self.active:
             if peer != newcomer:
                 self._send(peer, ForwardJoin(newcomer, self._config.active_walk))
@@ -172,7 +172,7 @@ class PartialView:
         if hops <= 0 or not onward:
             if newcomer not in self.active and newcomer not in self._pending_requests:
                 self._send(
-                    newcomer, RequestLink(self._register_request(newcomer), high_priority=True)
+                    newcomer, RequestLink(self._register_link_request(newcomer), high_priority=True)
                 )
             return
         if hops == self._config.passive_walk:
@@ -181,7 +181,7 @@ class PartialView:
 
     # --- links --------------------------------------------------------------------------------
 
-    def _link(self, peer: PeerId, reply: AcceptLink | None = None) -> None:
+    def _add_neighbour(self, peer: PeerId, reply: AcceptLink | None = None) -> None:
         """Make a peer a neighbour. If there is no room for another neighbour, first disconnect from
         a random one.
         """
@@ -189,7 +189,7 @@ class PartialView:
             if len(self.active) >= self._config.active_max:
                 dropped = self._rng.choice(list(self.active))
                 self._send(dropped, DropLink())
-                self._unlink(dropped)
+                self._remove_neighbour(dropped)
                 self._add_passive(dropped)
             self.passive.pop(peer, None)
             self._rejected_by.clear()
@@ -198,39 +198,39 @@ class PartialView:
         if reply is not None:
             self._send(peer, reply)
 
-    def _unlink(self, peer: PeerId) -> None:
+    def _remove_neighbour(self, peer: PeerId) -> None:
         # Cancel any pending request to this peer, because its reply would refer to the old link.
         if peer in self.active:
             del self.active[peer]
             self._pending_requests.pop(peer, None)
             self._effects.append(LinkDown(peer))
 
-    def _on_accept(self, sender: PeerId, number: int) -> None:
+    def _on_accept(self, sender: PeerId, request_id: int) -> None:
         request = self._pending_requests.get(sender)
-        if request is None or request[0] != number:
+        if request is None or request[0] != request_id:
             if request is None and sender not in self.active:
                 # The request has expired, so tell the peer to drop the link. If a newer request is
                 # pending, its reply decides instead.
                 self._send(sender, DropLink())
             return
         del self._pending_requests[sender]
-        self._link(sender)
+        self._add_neighbour(sender)
 
-    def _on_refuse(self, sender: PeerId, number: int) -> None:
+    def _on_refuse(self, sender: PeerId, request_id: int) -> None:
         request = self._pending_requests.get(sender)
-        if request is None or request[0] != number:
+        if request is None or request[0] != request_id:
             return
         del self._pending_requests[sender]
         self._rejected_by[sender] = None
         if sender not in self.active:
             self._add_passive(sender)
-        self._promote()
+        self._promote_passive_peer()
 
-    def _promote_below(self, minimum: int) -> None:
+    def _promote_if_too_few_links(self, minimum: int) -> None:
         if len(self.active) + len(self._pending_requests) < minimum:
-            self._promote()
+            self._promote_passive_peer()
 
-    def _promote(self) -> None:
+    def _promote_passive_peer(self) -> None:
         """Ask a random backup peer to become a neighbour. If this peer has no neighbours at all,
         the request has high priority (section 4.3 of the HyParView paper).
         """
@@ -244,7 +244,7 @@ class PartialView:
         if candidates:
             peer = self._rng.choice(candidates)
             self._send(
-                peer, RequestLink(self._register_request(peer), high_priority=not self.active)
+                peer, RequestLink(self._register_link_request(peer), high_priority=not self.active)
             )
 
     # --- passive view -------------------------------------------------------------------------
@@ -265,7 +265,7 @@ class PartialView:
     def _names_max(self) -> int:
         return 1 + self._config.shuffle_active + self._config.shuffle_passive
 
-    def _shuffle(self) -> None:
+    def _start_peer_shuffle(self) -> None:
         """Start an exchange of known peer names, which keeps the lists of backup peers up to date.
         The message is forwarded along random links (section 4.4 of the HyParView paper).
         """

@@ -5,7 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import Final
 
-from cluster.config import TreeConfig, ViewConfig
+from cluster.config import HyParViewConfig, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding, Plumtree
 from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
 from cluster.experiments.overlay.messages import (
@@ -34,7 +34,7 @@ class OverlayPeer:
     """
 
     def __init__(
-        self, name: PeerId, view_config: ViewConfig, tree_config: TreeConfig, rng: Random
+        self, name: PeerId, view_config: HyParViewConfig, tree_config: PlumtreeConfig, rng: Random
     ) -> None:
         self.name = name
         self.view = PartialView(name, view_config, rng)

@@ -7,9 +7,9 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS, SECOND, CausalConfig
-from cluster.experiments.overlay.causal_order import CausalOrder
+from cluster.experiments.overlay.causal_order import CausalDeliveryBuffer
 from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
-from cluster.experiments.overlay.world import OverlayWorld
+from cluster.experiments.overlay.world import OverlaySimulation
 
 QUESTIONS: Final = 12
 ANSWERS: Final = 3
@@ -19,8 +19,8 @@ QUESTIONS_SETTLE_US: Final = 6 * SECOND
 """Microseconds to run after the last question, so that all missing broadcasts are recovered."""
 
 
-class ReadingOrder(Struct):
-    """The results of a `QuestionRound` experiment. The counts show how often a peer read an answer
+class CausalOrderResult(Struct):
+    """The results of a `CausalOrderExperiment` experiment. The counts show how often a peer read an answer
     before its question.
     """
 
@@ -40,28 +40,28 @@ class ReadingOrder(Struct):
     refused: int = 0
 
 
-class QuestionRound:
+class CausalOrderExperiment:
     """An experiment that counts how often a peer reads an answer before its question.
 
     Random peers broadcast questions, and other peers answer as soon as they read them. Peers read
     broadcasts in causal order if `ordered` is true, and in order of arrival otherwise.
     """
 
-    def __init__(self, world: OverlayWorld, *, ordered: bool) -> None:
+    def __init__(self, world: OverlaySimulation, *, ordered: bool) -> None:
         self._world = world
         self._ordered = ordered
         had = {n: last for n, p in world.peers.items() if (last := p.next_dot().number - 1)}
         self._causal_buffers = {
-            name: CausalOrder(name, CausalConfig(), had) for name in world.peers
+            name: CausalDeliveryBuffer(name, CausalConfig(), had) for name in world.peers
         }
         self._read: dict[PeerId, set[Dot]] = {name: set() for name in world.peers}
         self._answerers: dict[Dot, tuple[PeerId, ...]] = {}
         """The peers that will answer each question."""
         self._answers: dict[Dot, Dot] = {}
         """The question that each answer belongs to."""
-        self._counts = ReadingOrder()
+        self._counts = CausalOrderResult()
 
-    def play(self) -> ReadingOrder:
+    def play(self) -> CausalOrderResult:
         """Publish the questions, run until all broadcasts have spread, and return the counts."""
         world, count = self._world, self._counts
         world.watchers.append(self._on_delivery)

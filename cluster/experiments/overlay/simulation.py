@@ -1,6 +1,6 @@
 """A simulation of a thousand overlay peers that measures the cost and reliability of broadcasts.
 
-`run_overlay` traces the broadcasts and runs the questions in one simulation, so the talk shows the
+`run_overlay_experiment` traces the broadcasts and runs the questions in one simulation, so the talk shows the
 same data that the `full-mesh` pair checks. The results depend only on the seed, because all
 randomness comes from named streams and peers are named in order of creation.
 """
@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.config import MS, SECOND, TreeConfig
+from cluster.config import MS, SECOND, PlumtreeConfig
 from cluster.experiments.overlay.broadcast import Flooding
 from cluster.experiments.overlay.messages import (
     BroadcastMessage,
@@ -21,9 +21,9 @@ from cluster.experiments.overlay.messages import (
     PeerId,
     SendToPeer,
 )
-from cluster.experiments.overlay.questions import QuestionRound, ReadingOrder
+from cluster.experiments.overlay.questions import CausalOrderExperiment, CausalOrderResult
 from cluster.experiments.overlay.traces import BroadcastRecorder, BroadcastTrace
-from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlayWorld
+from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlaySimulation
 from cluster.experiments.pairs.model import PairRun
 
 PEERS: Final = 1_000
@@ -42,7 +42,7 @@ REPAIR_US: Final = 15 * SECOND
 POLL_INTERVAL_US: Final = 100 * MS
 
 
-class FullMeshBroadcast(Struct, frozen=True):
+class FullMeshBroadcastCost(Struct, frozen=True):
     links: int
     links_each: int
     sent_by_author: int
@@ -53,7 +53,7 @@ class FullMeshBroadcast(Struct, frozen=True):
 class OverlayRun(Struct, frozen=True):
     """All measurements from one run of the overlay experiment."""
 
-    mesh: FullMeshBroadcast
+    mesh: FullMeshBroadcastCost
     links: int
     most_links: int
     """Largest number of links at any one peer."""
@@ -72,11 +72,11 @@ class OverlayRun(Struct, frozen=True):
     """Microseconds from the failures until the overlay was connected and had no links to dead
     peers.
     """
-    by_arrival: ReadingOrder
-    by_cause: ReadingOrder
+    by_arrival: CausalOrderResult
+    by_cause: CausalOrderResult
 
 
-def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
+def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     """Run the overlay experiment, which measures a full mesh, flooding, tree broadcast, recovery
     from failures and causal ordering.
     """
@@ -84,12 +84,12 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     mesh = _measure_full_mesh(peers)
     note("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
     note("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
-    world = OverlayWorld(run.seed)
+    world = OverlaySimulation(run.seed)
     recorder = BroadcastRecorder(world)
     rng = world.random.stream("authors")
     source = PeerId("p0000")
 
-    world.grow(peers)
+    world.add_peers(peers)
     note("right", world.now, f"{peers:,} peers have joined, one every 5 ms")
     world.run(SETTLE_US)
     links = len(world.links())
@@ -141,13 +141,13 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     )
 
     world.air = REORDERING
-    by_arrival = QuestionRound(world, ordered=False).play()
+    by_arrival = CausalOrderExperiment(world, ordered=False).play()
     note(
         "wrong",
         world.now,
         "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)",
     )
-    by_cause = QuestionRound(world, ordered=True).play()
+    by_cause = CausalOrderExperiment(world, ordered=True).play()
     note("right", world.now, "messages are delivered in causal order over the same links")
     world.air = EVEN_DELAYS
     return OverlayRun(
@@ -166,17 +166,17 @@ def run_overlay(run: PairRun, peers: int = PEERS) -> OverlayRun:
     )
 
 
-def broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
+def record_broadcast_traces(seed: int, peers: int = PEERS) -> tuple[BroadcastTrace, ...]:
     """Run the overlay experiment, and return traces of how four broadcasts spread. The first
     broadcast uses flooding. The others use the broadcast tree before, during and after the failure
     of many peers.
     """
-    result = run_overlay(PairRun(seed), peers)
+    result = run_overlay_experiment(PairRun(seed), peers)
     return result.flood, result.healthy, result.during_failure, result.after_repair
 
 
 def _trace_broadcast(
-    world: OverlayWorld, recorder: BroadcastRecorder, author: PeerId, title: str
+    world: OverlaySimulation, recorder: BroadcastRecorder, author: PeerId, title: str
 ) -> BroadcastTrace:
     recorder.begin()
     world.publish(author)
@@ -184,10 +184,10 @@ def _trace_broadcast(
     return recorder.finish(title)
 
 
-def _measure_full_mesh(peers: int) -> FullMeshBroadcast:
+def _measure_full_mesh(peers: int) -> FullMeshBroadcastCost:
     """Measure one broadcast in a full mesh of `peers` peers."""
     names = [PeerId(f"p{number:04}") for number in range(peers)]
-    floods = {name: Flooding(name, TreeConfig(), relays=False) for name in names}
+    floods = {name: Flooding(name, PlumtreeConfig(), relays=False) for name in names}
     author, *others = names
     links = sum(len(names) - 1 for _ in names) // 2
     effects = floods[author].publish(BroadcastMessage(Dot(author, 1)), others)
@@ -200,4 +200,4 @@ def _measure_full_mesh(peers: int) -> FullMeshBroadcast:
     for to, copy in copies:
         peer_effects = floods[to].receive(copy, author, [name for name in names if name != to])
         reached += sum(isinstance(effect, DeliverBroadcast) for effect in peer_effects)
-    return FullMeshBroadcast(links, len(others), len(copies), reached)
+    return FullMeshBroadcastCost(links, len(others), len(copies), reached)

@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.experiments.overlay.messages import DeliverBroadcast, Dot, DuplicateBroadcast, PeerId
-from cluster.experiments.overlay.world import OverlayWorld
+from cluster.experiments.overlay.world import OverlaySimulation
 
 NEVER = -1
 NOBODY = -1
@@ -57,7 +57,7 @@ class BroadcastTrace(Struct, frozen=True):
         return max(self.reached)
 
     @property
-    def ends_us(self) -> int:
+    def last_arrival_us(self) -> int:
         """Microseconds until the last copy arrived, including duplicates."""
         return max(self.duration_us, self.duplicates_us[-1] if self.duplicates_us else 0)
 
@@ -65,12 +65,12 @@ class BroadcastTrace(Struct, frozen=True):
         """Return the number of peers that have received the broadcast by time `at_us`."""
         return sum(0 <= at <= at_us for at in self.reached)
 
-    def duplicates_by(self, at_us: int) -> int:
+    def count_duplicates_by(self, at_us: int) -> int:
         """Return the number of duplicate copies that have arrived by time `at_us`."""
         return bisect_right(self.duplicates_us, at_us)
 
     @property
-    def deliveries(self) -> int:
+    def delivery_count(self) -> int:
         """Number of peers that received the broadcast, excluding the source."""
         return self.reached_by(self.duration_us) - 1
 
@@ -78,10 +78,10 @@ class BroadcastTrace(Struct, frozen=True):
         """Return the number of hops that the broadcast took to each peer, or `NEVER` if it didn't
         arrive.
         """
-        return depths(self.parent, self.source)
+        return tree_depths(self.parent, self.source)
 
 
-def depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
+def tree_depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
     """Return each peer's depth in the tree that `parent` describes, where `source` is the root. A
     peer that isn't connected to the root has the depth `NEVER`.
     """
@@ -104,7 +104,7 @@ def depths(parent: tuple[int, ...], source: int) -> tuple[int, ...]:
 class BroadcastRecorder:
     """A recorder that builds a `BroadcastTrace` for one broadcast at a time."""
 
-    def __init__(self, world: OverlayWorld) -> None:
+    def __init__(self, world: OverlaySimulation) -> None:
         self._world = world
         self._dot: Dot | None = None
         self._began = 0

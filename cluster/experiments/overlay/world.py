@@ -1,6 +1,6 @@
 """A simulator for overlay peers.
 
-`OverlayWorld` is lighter than `cluster.sim.simulator`, which simulates complete nodes with disks and
+`OverlaySimulation` is lighter than `cluster.sim.simulator`, which simulates complete nodes with disks and
 clocks. It has only an event queue, links with delay and jitter, and peer failures.
 """
 
@@ -15,7 +15,7 @@ from zlib import crc32
 
 from msgspec import Struct
 
-from cluster.config import MS, TreeConfig, ViewConfig
+from cluster.config import MS, HyParViewConfig, PlumtreeConfig
 from cluster.experiments.overlay.messages import (
     BroadcastMessage,
     DeliverBroadcast,
@@ -63,7 +63,7 @@ The sender is None for a timer. The payload is None if the link to the sender br
 """
 
 
-class OverlayWorld:
+class OverlaySimulation:
     """A discrete-event simulation of overlay peers and the messages between them.
 
     A link preserves message order, as TCP does. With several `channels` (Partisan's `parallelism`),
@@ -77,8 +77,8 @@ class OverlayWorld:
         seed: int,
         *,
         delays: LinkDelays = EVEN_DELAYS,
-        view: ViewConfig | None = None,
-        tree: TreeConfig | None = None,
+        view: HyParViewConfig | None = None,
+        tree: PlumtreeConfig | None = None,
     ) -> None:
         self.random = RandomStreams(seed)
         self.air = delays
@@ -91,8 +91,8 @@ class OverlayWorld:
         self.sent_by: Counter[PeerId] = Counter()
         """Number of broadcast copies that each peer has sent."""
         self.watchers: list[DeliveryWatcher] = []
-        self._view = view or ViewConfig()
-        self._tree = tree or TreeConfig()
+        self._view = view or HyParViewConfig()
+        self._tree = tree or PlumtreeConfig()
         self._delays = self.random.stream("delays")
         self._heap: list[_Event] = []
         self._sequence = 0
@@ -102,7 +102,7 @@ class OverlayWorld:
 
     # --- controlling the simulation ------------------------------------------------------------
 
-    def grow(self, count: int) -> None:
+    def add_peers(self, count: int) -> None:
         """Add `count` peers one at a time, each of which joins through a random existing peer."""
         rng = self.random.stream("joins")
         for _ in range(count):
@@ -112,7 +112,7 @@ class OverlayWorld:
             contacts = tuple(rng.sample(existing, min(CONTACTS, len(existing))))
             peer = OverlayPeer(name, self._view, self._tree, Random(f"{self.random.seed}/{name}"))
             self.peers[name] = peer
-            self._perform(name, peer.start(contacts, self.now))
+            self._apply_effects(name, peer.start(contacts, self.now))
             self.run(JOIN_EVERY_US)
 
     def kill(self, names: list[PeerId]) -> None:
@@ -126,7 +126,7 @@ class OverlayWorld:
             for neighbour in peer.view.active:
                 if neighbour in victims:
                     after = min_us + below(self._delays, max_us - min_us + 1)
-                    self._schedule(self.now + after, survivor, neighbour, None)
+                    self._schedule_event(self.now + after, survivor, neighbour, None)
 
     def publish(self, author: PeerId, body: bytes = b"") -> Dot:
         """Create a broadcast from `author`, send it along the tree, and return its identifier."""
@@ -134,7 +134,7 @@ class OverlayWorld:
 
     def push(self, author: PeerId, broadcast: BroadcastMessage) -> Dot:
         """Send an existing broadcast from `author` along the tree, and return its identifier."""
-        self._perform(author, self.peers[author].publish(broadcast, self.now))
+        self._apply_effects(author, self.peers[author].publish(broadcast, self.now))
         return broadcast.dot
 
     def flood(self, author: PeerId, number: int) -> Dot:
@@ -142,7 +142,7 @@ class OverlayWorld:
         flooding.
         """
         broadcast = BroadcastMessage(Dot(author, number))
-        self._perform(author, self.peers[author].flood(broadcast))
+        self._apply_effects(author, self.peers[author].flood(broadcast))
         return broadcast.dot
 
     def run(self, duration_us: int) -> None:
@@ -157,12 +157,12 @@ class OverlayWorld:
                     self._refuse_connection(name, sender)
             elif sender is None:
                 assert isinstance(payload, tuple)
-                self._perform(name, peer.on_timer(payload, self.now))
+                self._apply_effects(name, peer.on_timer(payload, self.now))
             elif payload is None:
-                self._perform(name, peer.on_link_lost(sender, self.now))
+                self._apply_effects(name, peer.on_link_lost(sender, self.now))
             else:
                 assert not isinstance(payload, tuple)
-                self._perform(name, peer.receive(payload, sender, self.now))
+                self._apply_effects(name, peer.receive(payload, sender, self.now))
                 if sender in self.dead and sender in peer.view.active:
                     self._refuse_connection(sender, name)
         self.now = end
@@ -206,12 +206,12 @@ class OverlayWorld:
 
     # --- effects ------------------------------------------------------------------------------
 
-    def _perform(self, name: PeerId, effects: list[OverlayEffect]) -> None:
+    def _apply_effects(self, name: PeerId, effects: list[OverlayEffect]) -> None:
         for effect in effects:
             if isinstance(effect, SendToPeer):
                 self._send(name, effect.to, effect.message)
             elif isinstance(effect, WakeAt):
-                self._schedule(effect.at, name, None, effect.timer)
+                self._schedule_event(effect.at, name, None, effect.timer)
             elif isinstance(effect, DeliverBroadcast | DuplicateBroadcast):
                 for watcher in self.watchers:
                     watcher(self.now, name, effect)
@@ -225,11 +225,11 @@ class OverlayWorld:
                 author = message.broadcast.dot.author
                 channel = 1 + crc32(author.encode()) % self.air.channels
         key = (sender, to, channel)
-        at = max(self.now + self._random_delay(), self._last_arrival.get(key, 0) + 1)
+        at = max(self.now + self._random_delay_us(), self._last_arrival.get(key, 0) + 1)
         self._last_arrival[key] = at
-        self._schedule(at, to, sender, message)
+        self._schedule_event(at, to, sender, message)
 
-    def _random_delay(self) -> int:
+    def _random_delay_us(self) -> int:
         delays, rng = self.air, self._delays
         min_us, max_us = delays.latency_us
         if delays.tail and rng.random() < delays.tail:
@@ -238,9 +238,9 @@ class OverlayWorld:
 
     def _refuse_connection(self, dead: PeerId, caller: PeerId) -> None:
         """Schedule a connection failure for a peer that tried to reach a dead peer."""
-        self._schedule(self.now + self._random_delay(), caller, dead, None)
+        self._schedule_event(self.now + self._random_delay_us(), caller, dead, None)
 
-    def _schedule(
+    def _schedule_event(
         self,
         at: int,
         name: PeerId,

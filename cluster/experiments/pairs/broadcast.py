@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ObserveConfig
 from cluster.effects import DeliverToListeners
-from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overlay
+from cluster.experiments.overlay.simulation import PEERS, OverlayRun, run_overlay_experiment
 from cluster.experiments.overlay.traces import BroadcastTrace
 from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster
 from cluster.experiments.pairs.model import (
@@ -57,18 +57,20 @@ class BroadcastCost(Struct):
     """Number of deliveries to individual subscribers."""
 
 
-def run_per_subscriber(run: PairRun, each: int = SUBSCRIBERS_PER_NODE) -> PairOutcome:
+def run_per_subscriber(
+    run: PairRun, subscribers_per_node: int = SUBSCRIBERS_PER_NODE
+) -> PairOutcome:
     """Compare sending a broadcast once per subscriber with sending it once per node."""
-    per_subscriber = _measure_broadcast(run, "wrong", each)
-    per_node = _measure_broadcast(run, "right", each)
-    subscribers = (NODES * each, "subscribers")
+    per_subscriber = _measure_broadcast(run, "wrong", subscribers_per_node)
+    per_node = _measure_broadcast(run, "right", subscribers_per_node)
+    subscribers = (NODES * subscribers_per_node, "subscribers")
     return PairOutcome(
-        wrong=_cost_figures(per_subscriber),
-        right=_cost_figures(per_node),
+        wrong=_cost_metrics(per_subscriber),
+        right=_cost_metrics(per_node),
         claims=(
             check(
                 "per subscriber: one network message for each remote subscriber",
-                (per_subscriber.messages, "==", (NODES - 1) * each, "messages"),
+                (per_subscriber.messages, "==", (NODES - 1) * subscribers_per_node, "messages"),
                 of=subscribers,
             ),
             check(
@@ -78,19 +80,19 @@ def run_per_subscriber(run: PairRun, each: int = SUBSCRIBERS_PER_NODE) -> PairOu
             ),
             check(
                 "per subscriber: every subscriber receives the broadcast once",
-                (per_subscriber.deliveries, "==", NODES * each, "deliveries"),
+                (per_subscriber.deliveries, "==", NODES * subscribers_per_node, "deliveries"),
                 of=subscribers,
             ),
             check(
                 "per node: every subscriber receives the broadcast once",
-                (per_node.deliveries, "==", NODES * each, "deliveries"),
+                (per_node.deliveries, "==", NODES * subscribers_per_node, "deliveries"),
                 of=subscribers,
             ),
         ),
     )
 
 
-def _cost_figures(cost: BroadcastCost) -> tuple[Figure, ...]:
+def _cost_metrics(cost: BroadcastCost) -> tuple[Figure, ...]:
     return (
         Figure("network messages", cost.messages, "messages", code="wire-messages"),
         Figure(
@@ -167,12 +169,12 @@ DUPLICATES_MOST: Final = 0.3
 DUPLICATES_FLOODED: Final = 2
 
 
-def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
+def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
     """Run an experiment that compares ways to broadcast to many peers. The naive ways are a full
     mesh and flooding. The scalable way gives each peer a few neighbours, sends along a tree and
     delivers in causal order.
     """
-    result = run_overlay(run, peers)
+    result = run_overlay_experiment(run, peers)
     flood_duplicates, tree_duplicates = (
         _duplicates_per_delivery((result.flood,)),
         _duplicates_per_delivery(result.measured),
@@ -183,8 +185,8 @@ def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
     )
     arrival, cause = result.by_arrival, result.by_cause
     return PairOutcome(
-        wrong=_mesh_figures(result, flood_duplicates),
-        right=_overlay_figures(result, tree_duplicates),
+        wrong=_mesh_metrics(result, flood_duplicates),
+        right=_overlay_metrics(result, tree_duplicates),
         claims=(
             check(
                 "a full mesh needs a link for every pair of peers",
@@ -199,12 +201,12 @@ def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
             check(
                 "flooding sends at least two duplicates per delivery",
                 (flood_duplicates, ">=", DUPLICATES_FLOODED, "duplicates per delivery"),
-                of=(result.flood.deliveries, "deliveries"),
+                of=(result.flood.delivery_count, "deliveries"),
             ),
             check(
                 "an established broadcast tree sends few duplicates",
                 (tree_duplicates, "<", DUPLICATES_MOST, "duplicates per delivery"),
-                of=(sum(trace.deliveries for trace in result.measured), "deliveries"),
+                of=(sum(trace.delivery_count for trace in result.measured), "deliveries"),
             ),
             check(
                 "after 30% of peers fail, the repaired overlay reaches every survivor",
@@ -230,14 +232,14 @@ def run_full_mesh(run: PairRun, peers: int = PEERS) -> PairOutcome:
     )
 
 
-def _mesh_figures(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, ...]:
+def _mesh_metrics(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, ...]:
     mesh = result.mesh
     return (
         Figure("links", mesh.links, "links", code="links"),
         Figure("links of the busiest peer", mesh.links_each, "links", code="busiest-peer-links"),
         Figure(
             "keepalives per peer (one per link every 15 s)",
-            _ticks_per_second(mesh.links_each),
+            _heartbeats_per_second(mesh.links_each),
             "per second",
             code="ticks",
         ),
@@ -257,14 +259,14 @@ def _mesh_figures(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, 
     )
 
 
-def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
+def _overlay_metrics(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
     calm, disaster = result.healthy, result.during_failure
     return (
         Figure("links", result.links, "links", code="links"),
         Figure("links of the busiest peer", result.most_links, "links", code="busiest-peer-links"),
         Figure(
             "keepalives per peer (one per link every 15 s)",
-            _ticks_per_second(result.most_links),
+            _heartbeats_per_second(result.most_links),
             "per second",
             code="ticks",
         ),
@@ -315,13 +317,13 @@ def _overlay_figures(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
 
 def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
     """Return how many redundant copies of a broadcast a peer received, on average."""
-    delivered = sum(trace.deliveries for trace in traces)
+    delivered = sum(trace.delivery_count for trace in traces)
     duplicates = sum(len(trace.duplicates_us) for trace in traces)
     return round(duplicates / delivered, 2) if delivered else 0.0
 
 
-def _ticks_per_second(links: int) -> float:
-    return round(links / TICK_S, 1)
+def _heartbeats_per_second(link_count: int) -> float:
+    return round(link_count / TICK_S, 1)
 
 
 FULL_MESH: Final = Pair(
@@ -329,5 +331,5 @@ FULL_MESH: Final = Pair(
     15,
     "Don't connect every node to every other node.",
     "Do use partial views, a broadcast tree and causal delivery.",
-    run_full_mesh,
+    compare_mesh_and_overlay,
 )

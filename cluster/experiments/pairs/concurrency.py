@@ -81,7 +81,7 @@ class ScoreReading(Struct, frozen=True):
     total: int
 
     @property
-    def torn(self) -> bool:
+    def is_inconsistent(self) -> bool:
         """Whether the reading is inconsistent, because the total differs from the sum of the
         scores.
         """
@@ -188,9 +188,9 @@ class ActorRoom(PlainScoresRoom):
 
     def serve(self) -> tuple[Task, ...]:
         """Return the task that processes the actor's mailbox."""
-        return (self.heart(),)
+        return (self.process_mailbox(),)
 
-    def heart(self) -> Task:
+    def process_mailbox(self) -> Task:
         """Process the mailbox forever, one message at a time."""
         while True:
             yield self.has_mail
@@ -257,11 +257,11 @@ class Channel(Generic[T]):
 
     def recv(self) -> Generator[Ready, None, T]:
         """Block until a sender is waiting, and return the first sender's value."""
-        yield self.offered
+        yield self.has_waiting_sender
         self.passed += 1
         return self.offers.popleft()
 
-    def offered(self) -> bool:
+    def has_waiting_sender(self) -> bool:
         """Return whether any sender is waiting."""
         return bool(self.offers)
 
@@ -281,13 +281,13 @@ class ChannelRoom(PlainScoresRoom):
 
     def serve(self) -> tuple[Task, ...]:
         """Return the task that receives from the room's channels."""
-        return (self.heart(),)
+        return (self.process_channels(),)
 
-    def heart(self) -> Task:
+    def process_channels(self) -> Task:
         """Receive and process messages from both channels forever, one at a time."""
         while True:
-            yield self.offered
-            if self.given.offered():
+            yield self.has_waiting_sender
+            if self.given.has_waiting_sender():
                 one = yield from self.given.recv()
                 self.scores[one.team] += one.points
                 yield yield_now
@@ -296,9 +296,9 @@ class ChannelRoom(PlainScoresRoom):
                 back = yield from self.asked.recv()
                 yield from back.send(self.board)
 
-    def offered(self) -> bool:
+    def has_waiting_sender(self) -> bool:
         """Return whether a sender is waiting on either channel."""
-        return self.given.offered() or self.asked.offered()
+        return self.given.has_waiting_sender() or self.asked.has_waiting_sender()
 
     def answer(self, answer: Answer) -> Task:
         """Return a task that sends an answer and blocks until the room receives it."""
@@ -389,7 +389,7 @@ class TransactionRoom(RoomVariant):
                 return
             self.retries += 1
 
-    def heart(self, team: int, points: int) -> Task:
+    def add_points_atomically(self, team: int, points: int) -> Task:
         """Add points to a team's score and to the total in one transaction."""
 
         def add(t: Transaction) -> Task:
@@ -401,18 +401,18 @@ class TransactionRoom(RoomVariant):
 
     def answer(self, answer: Answer) -> Task:
         """Return a task that adds an answer to the scores in a transaction."""
-        return self.heart(answer.team, answer.points)
+        return self.add_points_atomically(answer.team, answer.points)
 
     def read_scores(self) -> Task:
         """Read all scores in one transaction, and append the result to `reads`."""
         readings: list[ScoreReading] = []
 
-        def read(t: Transaction) -> Task:
+        def read_in_transaction(t: Transaction) -> Task:
             scores = tuple(map(t.get, self.scores))
             yield yield_now
             readings.append(ScoreReading(scores, t.get(self.total)))
 
-        yield from self.atomically(read)
+        yield from self.atomically(read_in_transaction)
         self.reads.append(readings[-1])
 
     @property

@@ -1,7 +1,7 @@
 """The simulated cluster and the measurement helpers that the do/don't pairs share.
 
-`PairCluster` records the steps of an experiment. `ObservedBeliefs` counts suspicions and nodes
-marked as dead. `QuizRooms` opens rooms and compares their scores with the acknowledged answers.
+`PairCluster` records the steps of an experiment. `SuspicionRecorder` counts suspicions and nodes
+marked as dead. `QuizClient` opens rooms and compares their scores with the acknowledged answers.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ class PairCluster(SimulatedCluster):
             if what and count % PROGRESS_EVERY == 0:
                 self._pair_run.report_progress(self.way, f"{count:,} {what}")
 
-        return self.ask_all(asks, at_once, report_progress)
+        return self.send_requests(asks, at_once, report_progress)
 
     def write(
         self, puts: Iterable[tuple[str, PutRequest]], concurrency: int = CONCURRENT_REQUESTS
@@ -106,7 +106,7 @@ class PairCluster(SimulatedCluster):
         """Send a request that is expected to succeed. Raises NotReachedError if the node rejects
         it.
         """
-        (answer,) = self.ask_all([(name, request)])
+        (answer,) = self.send_requests([(name, request)])
         if isinstance(answer.response, Refusal):
             raise NotReachedError(f"{name} rejected the request: {answer.response.detail}")
 
@@ -120,7 +120,7 @@ class PairCluster(SimulatedCluster):
                 yield key
 
 
-class ObservedBeliefs:
+class SuspicionRecorder:
     """A collector that records when simulated nodes suspect a member or mark it as dead.
 
     Each reporting node counts separately, so five nodes that suspect one member count as five.
@@ -152,11 +152,11 @@ class ObservedBeliefs:
             case _:
                 pass
 
-    def suspected_by(self, name: NodeId) -> int:
+    def count_suspecting_nodes(self, name: NodeId) -> int:
         """Return the number of nodes that have ever suspected the member."""
         return sum(subject == name for _, subject in self._suspects)
 
-    def dead_at(self, name: NodeId) -> list[int]:
+    def marked_dead_times(self, name: NodeId) -> list[int]:
         """Return the times at which nodes first marked the member as dead, one per node."""
         return [at for (_, subject), at in self._dead_since.items() if subject == name]
 
@@ -171,7 +171,7 @@ OPEN_QUESTION: Final = {
 }
 
 
-class QuizRooms:
+class QuizClient:
     """A client that plays quizzes on a cluster, and tracks how many points each quiz room has
     acknowledged.
 
@@ -209,7 +209,7 @@ class QuizRooms:
         """Return the total points that a quiz room reports, and the raw response. The request is
         sent to the node `node`.
         """
-        (answer,) = self._cluster.ask_all(
+        (answer,) = self._cluster.send_requests(
             [(node, room_call(room, {"scores": {}}, idempotent=True))]
         )
         response = answer.response

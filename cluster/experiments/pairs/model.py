@@ -41,7 +41,7 @@ BOUNDS: Final[dict[Relation, str]] = {
 """Phrase that precedes the bound when a relation is displayed."""
 
 
-class PairStep(Struct, frozen=True):
+class ExperimentStep(Struct, frozen=True):
     """One step of an experiment. Its time is in microseconds since the start of the simulation."""
 
     way: Variant
@@ -62,7 +62,7 @@ class Figure(Struct, frozen=True):
     """Stable identifier of the metric, which is unique within one variant."""
 
 
-class Quoted(Struct, frozen=True):
+class ReferenceValue(Struct, frozen=True):
     """A value from an external source that is shown for comparison only. No check depends on this
     value.
     """
@@ -73,7 +73,7 @@ class Quoted(Struct, frozen=True):
     source: str
 
 
-class PairClaim(Struct, frozen=True):
+class AssertionResult(Struct, frozen=True):
     """The result of checking one assertion about an experiment. It contains the measured value, the
     limit that the value must satisfy, and the sample size.
     """
@@ -100,11 +100,11 @@ class PairRecord(Struct, frozen=True):
     dont: str
     do: str
     seed: int
-    steps: tuple[PairStep, ...]
+    steps: tuple[ExperimentStep, ...]
     wrong: tuple[Figure, ...]
     right: tuple[Figure, ...]
-    claims: tuple[PairClaim, ...]
-    quoted: tuple[Quoted, ...] = ()
+    claims: tuple[AssertionResult, ...]
+    quoted: tuple[ReferenceValue, ...] = ()
 
     @property
     def passed(self) -> bool:
@@ -117,7 +117,7 @@ _PREFIXES: Final[dict[Variant, str]] = {"wrong": "wrong way: ", "right": "right 
 """
 
 
-def split_progress(line: str) -> tuple[Variant | None, str]:
+def parse_progress_line(line: str) -> tuple[Variant | None, str]:
     """Parse a progress message into a design and the remaining text. The design is "wrong" or
     "right", depending on the message's prefix, or None if there is no such prefix.
     """
@@ -132,14 +132,14 @@ class PairRun:
 
     def __init__(self, seed: int, progress: Progress | None = None) -> None:
         self.seed = seed
-        self.steps: list[PairStep] = []
+        self.steps: list[ExperimentStep] = []
         self._progress = progress
 
     def note(self, variant: Variant, at_us: int, text: str) -> None:
         """Add a step to the experiment's log, and also show it as a progress message. `at_us` is
         the simulated time of the step, in microseconds.
         """
-        self.steps.append(PairStep(variant, at_us, text))
+        self.steps.append(ExperimentStep(variant, at_us, text))
         self.report_progress(variant, text)
 
     def report_progress(self, variant: Variant, text: str) -> None:
@@ -153,8 +153,8 @@ class PairOutcome(Struct, frozen=True):
 
     wrong: tuple[Figure, ...]
     right: tuple[Figure, ...]
-    claims: tuple[PairClaim, ...]
-    quoted: tuple[Quoted, ...] = ()
+    claims: tuple[AssertionResult, ...]
+    quoted: tuple[ReferenceValue, ...] = ()
 
 
 class Pair(Struct, frozen=True):
@@ -191,7 +191,7 @@ class Pair(Struct, frozen=True):
         )
 
 
-class _Pairs(Mapping[str, Pair]):
+class _ExperimentRegistry(Mapping[str, Pair]):
     """A mapping of experiments by name. Each experiment's module is imported on first access, to
     avoid an import cycle.
     """
@@ -208,18 +208,18 @@ class _Pairs(Mapping[str, Pair]):
         return len(PAIR_MODULES)
 
 
-PAIRS: Final[Mapping[str, Pair]] = _Pairs()
+PAIRS: Final[Mapping[str, Pair]] = _ExperimentRegistry()
 """All do/don't pairs, by name."""
 
 
-def play(name: str, seed: int, progress: Progress | None = None) -> PairRecord:
+def run_experiment(name: str, seed: int, progress: Progress | None = None) -> PairRecord:
     """Run the named experiment and return its result. Raises KeyError if the name is unknown."""
     return PAIRS[name].play(seed, progress)
 
 
 def check(
     text: str, measured: tuple[float, Relation, float, str], of: tuple[int, str]
-) -> PairClaim:
+) -> AssertionResult:
     """Check whether a measured value satisfies a bound, and return the result with the description
     `text`.
 
@@ -230,7 +230,7 @@ def check(
     value, relation, bound, unit = measured
     count, sample_unit = of
     holds = count > 0 and _COMPARATORS[relation](value, bound)
-    return PairClaim(text, holds, value, relation, bound, unit, count, sample_unit)
+    return AssertionResult(text, holds, value, relation, bound, unit, count, sample_unit)
 
 
 def percent(part: float, whole: float) -> float:

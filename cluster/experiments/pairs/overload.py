@@ -72,21 +72,21 @@ class OverloadResult(Struct):
     """Samples of the master's queue, as (microseconds since the load started, length)."""
 
     @property
-    def longest(self) -> int:
+    def max_queue_length(self) -> int:
         return max((length for _, length in self.queue), default=0)
 
     @property
-    def slope(self) -> float:
+    def queue_growth_per_s(self) -> float:
         """Growth rate of the queue in requests per second, from a linear fit."""
-        return round(slope(self.queue) * SECOND, 1)
+        return round(least_squares_slope(self.queue) * SECOND, 1)
 
     @property
-    def p99_us(self) -> int:
+    def p99_latency_us(self) -> int:
         """The 99th percentile latency of the acknowledged requests, in microseconds."""
         return self.took_us[(len(self.took_us) - 1) * 99 // 100] if self.took_us else 0
 
 
-def slope(points: list[tuple[int, int]]) -> float:
+def least_squares_slope(points: list[tuple[int, int]]) -> float:
     """Return the slope of the least-squares line through the points, or 0 if it is undefined."""
     count = len(points)
     mean_x = sum(x for x, _ in points) / max(1, count)
@@ -105,9 +105,9 @@ def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
     cluster = _start_cluster(run, "right", ArchitectureConfig())
     sharded = _overload(cluster, rate, duration_us, run.seed)
     return PairOutcome(
-        wrong=_queue_figures(unbounded),
+        wrong=_queue_metrics(unbounded),
         right=(
-            *_queue_figures(bounded),
+            *_queue_metrics(bounded),
             Figure(
                 "acknowledged by a masterless cluster",
                 percent(len(sharded.took_us), sharded.offered),
@@ -118,7 +118,7 @@ def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
         claims=(
             check(
                 "unbounded: the queue grows faster than the service rate",
-                (unbounded.slope, ">=", served_per_s, "requests/s"),
+                (unbounded.queue_growth_per_s, ">=", served_per_s, "requests/s"),
                 of=(len(unbounded.queue), "samples"),
             ),
             check(
@@ -128,7 +128,7 @@ def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
             ),
             check(
                 "bounded: the queue stays within its limit",
-                (bounded.longest, "<=", QUEUE_MAX, "requests"),
+                (bounded.max_queue_length, "<=", QUEUE_MAX, "requests"),
                 of=(len(bounded.queue), "samples"),
             ),
             check(
@@ -138,20 +138,20 @@ def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
             ),
             check(
                 "bounded: the p99 latency of accepted requests stays low",
-                (in_seconds(bounded.p99_us, 3), "<=", IN_TIME_US / SECOND, "s"),
+                (in_seconds(bounded.p99_latency_us, 3), "<=", IN_TIME_US / SECOND, "s"),
                 of=(len(bounded.took_us), "acknowledged"),
             ),
         ),
     )
 
 
-def _queue_figures(result: OverloadResult) -> tuple[Figure, ...]:
+def _queue_metrics(result: OverloadResult) -> tuple[Figure, ...]:
     return (
-        Figure("longest queue", result.longest, "requests", code="longest-queue"),
-        Figure("queue growth", result.slope, "requests/s", code="queue-growth"),
+        Figure("longest queue", result.max_queue_length, "requests", code="longest-queue"),
+        Figure("queue growth", result.queue_growth_per_s, "requests/s", code="queue-growth"),
         Figure(
             "p99 latency of acknowledged requests",
-            in_seconds(result.p99_us, 3),
+            in_seconds(result.p99_latency_us, 3),
             "s",
             code="p99-latency",
         ),
@@ -198,8 +198,10 @@ def _node_for_request(number: int) -> str:
     return f"n{number % NODES + 1}"
 
 
-def _overload(cluster: PairCluster, rate: float, duration_us: int, seed: int) -> OverloadResult:
-    """Send `rate` requests per second without waiting for responses. Return measurements of the
+def _overload(
+    cluster: PairCluster, requests_per_s: float, duration_us: int, seed: int
+) -> OverloadResult:
+    """Send `requests_per_s` requests per second without waiting for responses. Return measurements of the
     responses and of the queue length.
     """
     result, world = OverloadResult(), cluster.world
@@ -208,11 +210,11 @@ def _overload(cluster: PairCluster, rate: float, duration_us: int, seed: int) ->
     rng = Random(f"{seed}/arrivals")
     open_requests = 0
 
-    def arrive() -> None:
+    def send_next_request() -> None:
         nonlocal open_requests
         if world.now >= end:
             return
-        world.after(int(rng.expovariate(rate) * SECOND), arrive)
+        world.after(int(rng.expovariate(requests_per_s) * SECOND), send_next_request)
         result.offered += 1
         open_requests += 1
         late = world.now >= late_from
@@ -238,12 +240,12 @@ def _overload(cluster: PairCluster, rate: float, duration_us: int, seed: int) ->
             result.queue.append((world.now - began, pulse.queue))
 
     world.watchers.append(on_fact)
-    arrive()
+    send_next_request()
     cluster.run(duration_us)
     cluster.wait(lambda: not open_requests, 10 * SECOND, "every request finishes or times out")
     result.took_us.sort()
     cluster.note(
-        f"{result.offered:,} requests in {duration_us / SECOND:g} s, {rate:,.0f}/s: "
+        f"{result.offered:,} requests in {duration_us / SECOND:g} s, {requests_per_s:,.0f}/s: "
         f"{len(result.took_us):,} acknowledged"
     )
     return result
@@ -283,7 +285,7 @@ FLOW: Final = "quiz"
 STAGES: Final = 3
 
 
-class FloodSample(Struct, frozen=True):
+class QueueSample(Struct, frozen=True):
     """The state of a pipeline's queues at one moment during an overload."""
 
     at_us: int
@@ -304,10 +306,10 @@ class FloodSeries(Struct, frozen=True):
     way: FlowWay
     arrive_per_s: int
     served_per_s: int
-    pulses: tuple[FloodSample, ...]
+    pulses: tuple[QueueSample, ...]
 
 
-class PipelineMeasures(Struct):
+class PipelineMetrics(Struct):
     """The metrics that the nodes reported for one pipeline during an overload."""
 
     last: dict[int, StageRow] = field(default_factory=dict[int, StageRow])
@@ -320,7 +322,7 @@ class PipelineMeasures(Struct):
     """
     waiting: int = 0
     """Maximum number of items that waited at the source."""
-    pulses: list[FloodSample] = field(default_factory=list[FloodSample])
+    pulses: list[QueueSample] = field(default_factory=list[QueueSample])
 
     def record_sample(self, at_us: int) -> None:
         """Record the current state of the pipeline's queues as a new sample. At most one sample is
@@ -331,20 +333,20 @@ class PipelineMeasures(Struct):
         source, middle, end = (self.last[index] for index in range(STAGES))
         latency_us = end.p99_us or (self.pulses[-1].oldest_us if self.pulses else 0)
         self.pulses.append(
-            FloodSample(at_us, source.waiting, middle.queue, self.refused, end.left, latency_us)
+            QueueSample(at_us, source.waiting, middle.queue, self.refused, end.left, latency_us)
         )
 
     @property
     def growth(self) -> float:
         """Growth rate of the queue on n2 during the overload, in items per second."""
-        return round(slope(self.queue) * SECOND, 1)
+        return round(least_squares_slope(self.queue) * SECOND, 1)
 
     @property
     def latency_growth(self) -> float:
         """The rate at which the pipeline's latency grows during the overload. A value of 0.5 means
         that the latency rises by half a second every second.
         """
-        return round(slope(self.ages), 2)
+        return round(least_squares_slope(self.ages), 2)
 
     @property
     def oldest_us(self) -> int:
@@ -370,7 +372,7 @@ class PipelineMeasures(Struct):
         return self.arrived - self.last[2].left - self.refused
 
 
-def flood_series(seed: int, duration_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
+def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
     """Overload three pipelines, and return their queue measurements over time for plotting. The
     pipelines use unbounded queues, load shedding and backpressure.
     """
@@ -394,9 +396,9 @@ def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome
     demand = _overload_pipeline(run, "demand", duration_us)
     excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
     return PairOutcome(
-        wrong=_flood_figures(unbounded),
+        wrong=_pipeline_display_metrics(unbounded),
         right=(
-            *_flood_figures(demand),
+            *_pipeline_display_metrics(demand),
             Figure(
                 "longest queue with load shedding",
                 shed.longest[1],
@@ -469,7 +471,7 @@ def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome
     )
 
 
-def _flood_figures(measures: PipelineMeasures) -> tuple[Figure, ...]:
+def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Figure, ...]:
     """Return the measurements to display for one pipeline, such as its longest queue. They are used
     to compare unbounded queues with backpressure.
     """
@@ -500,11 +502,11 @@ def _pipeline_spec(variant: FlowWay, duration_us: int) -> FlowSpec:
     )
 
 
-def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> PipelineMeasures:
+def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> PipelineMetrics:
     observe = ObserveConfig(pulse_period_us=PULSE_US, traced_messages_per_s=0)
     side = "wrong" if variant == "unbounded" else "right"
     cluster = PairCluster(run, side, 3, replace(QUIET, observe=observe))
-    world, measures = cluster.world, PipelineMeasures()
+    world, measures = cluster.world, PipelineMetrics()
     began = world.now
 
     def on_fact(fact: Fact) -> None:

@@ -42,7 +42,7 @@ CONCURRENT_WRITES: Final = 32
 MOVED_WITHIN_US: Final = 60 * SECOND
 
 
-class MovedCopies(Struct):
+class MovedReplicas(Struct):
     copies: int
     """Total number of replicas after the new node has joined."""
     moved: int
@@ -58,20 +58,20 @@ class MovedCopies(Struct):
         return round(100 * self.moved / self.copies, 2) if self.copies else 0.0
 
 
-def run_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     """Compare the data that moves when a node joins, with modulo hashing and with the ring."""
     config = replace(QUIET, ring=replace(DEMO.ring, partitions=PARTITIONS))
     founders = tuple(f"n{number}" for number in range(1, HOLDERS + 2))
     primary = replace(config, architecture=ArchitectureConfig("primary", founders))
-    modulo = _measure_join(PairCluster(run, "wrong", HOLDERS + 1, primary), run.seed, keys)
-    ring = _measure_join(PairCluster(run, "right", HOLDERS, config), run.seed, keys)
+    modulo = _measure_join(PairCluster(run, "wrong", HOLDERS + 1, primary), run.seed, key_count)
+    ring = _measure_join(PairCluster(run, "right", HOLDERS, config), run.seed, key_count)
     return PairOutcome(
         wrong=_moved_figures(modulo),
         right=(
             *_moved_figures(ring),
             Figure(
                 "moves between old nodes, 64 partitions",
-                _moves_on_small_ring(),
+                _count_moves_between_old_nodes(),
                 "of 192 replicas",
                 code="moved-with-few-partitions",
             ),
@@ -99,14 +99,14 @@ def run_modulo(run: PairRun, keys: int = KEYS) -> PairOutcome:
             ),
             check(
                 "both: every key ends up on its owners and on no other node",
-                (modulo.in_place + ring.in_place, "==", 2 * keys, "keys"),
-                of=(2 * keys, "keys"),
+                (modulo.in_place + ring.in_place, "==", 2 * key_count, "keys"),
+                of=(2 * key_count, "keys"),
             ),
         ),
     )
 
 
-def _moved_figures(result: MovedCopies) -> tuple[Figure, ...]:
+def _moved_figures(result: MovedReplicas) -> tuple[Figure, ...]:
     return (
         Figure("share of replicas moved", result.share, "%", code="moved-share"),
         Figure("replicas moved", result.moved, f"of {result.copies:,}", code="moved"),
@@ -119,15 +119,15 @@ def _moved_figures(result: MovedCopies) -> tuple[Figure, ...]:
     )
 
 
-def _measure_join(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
+def _measure_join(cluster: PairCluster, seed: int, key_count: int) -> MovedReplicas:
     rng = Random(f"{seed}/keys")
-    names = [b"k%016x" % rng.getrandbits(64) for _ in range(keys)]
+    names = [b"k%016x" % rng.getrandbits(64) for _ in range(key_count)]
     size = len(cluster.expected)
     puts = ((f"n{i % size + 1}", PutRequest(key, b"v")) for i, key in enumerate(names))
     cluster.write(puts, CONCURRENT_WRITES)
     cluster.run(SECOND)
     before = _key_locations(cluster)
-    cluster.note(f"{keys:,} keys are stored as {sum(map(len, before.values())):,} replicas")
+    cluster.note(f"{key_count:,} keys are stored as {sum(map(len, before.values())):,} replicas")
     newcomer = NodeId(f"n{size + 1}")
     cluster.start(newcomer)
     cluster.note(f"{newcomer} joins")
@@ -139,7 +139,7 @@ def _measure_join(cluster: PairCluster, seed: int, keys: int) -> MovedCopies:
     owners = cluster.node("n1").placement.ring.owners
     moved = sum(map(len, gained))
     cluster.note(f"{moved:,} replicas have moved")
-    return MovedCopies(
+    return MovedReplicas(
         copies=sum(map(len, after.values())),
         moved=moved,
         between=moved - sum(newcomer in nodes for nodes in gained),
@@ -165,7 +165,7 @@ def _has_misplaced_partitions(cluster: PairCluster) -> bool:
     )
 
 
-def _moves_on_small_ring() -> int:
+def _count_moves_between_old_nodes() -> int:
     """Return how many replicas move from one existing node to another when a new node joins. The
     count is for the demo's hash ring, which has 64 partitions.
     """
@@ -184,7 +184,7 @@ MODULO: Final = Pair(
     7,
     "Don't place keys by hash modulo N.",
     "Do use consistent hashing, so that only the new node's share moves.",
-    run_modulo,
+    compare_modulo_and_ring,
 )
 
 
@@ -207,16 +207,16 @@ TYPICAL_BOUND: Final = 1.5
 OWN_BOUND: Final = 1.25
 
 
-def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     """Compare how evenly two placement methods spread keys over nodes. The first gives each node
     random positions (tokens) on a hash ring. The second is the cluster's own partition assignment.
     """
     run.note("wrong", 0, f"{NODES} nodes get one random token each, in {DRAWS} trials")
-    run.note("wrong", 0, f"each trial distributes {keys:,} random keys")
+    run.note("wrong", 0, f"each trial distributes {key_count:,} random keys")
     cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
-    cluster.note(f"the partition table distributes the same {keys:,} keys")
+    cluster.note(f"the partition table distributes the same {key_count:,} keys")
     rng = Random(f"{run.seed}/keys and tokens")  # verbatim
-    hashes = sorted(rng.randrange(CIRCLE) for _ in range(keys))
+    hashes = sorted(rng.randrange(CIRCLE) for _ in range(key_count))
     one_token = [_token_imbalance(hashes, 1, rng) for _ in range(DRAWS)]
     many_tokens = [_token_imbalance(hashes, MANY, rng) for _ in range(DRAWS)]
     copies, single = DEMO.ring.replicas, cluster.node("n1").placement.ring
@@ -259,12 +259,12 @@ def run_one_token(run: PairRun, keys: int = KEYS) -> PairOutcome:
             check(
                 "partitions: the busiest node has at most 1.25 times the mean",
                 (ring_load, "<=", OWN_BOUND, "times the mean"),
-                of=(keys, "keys"),
+                of=(key_count, "keys"),
             ),
             check(
                 "partitions: the same limit holds with three replicas per key",
                 (replicated_load, "<=", OWN_BOUND, "times the mean"),
-                of=(keys * copies, "replicas"),
+                of=(key_count * copies, "replicas"),
             ),
         ),
     )
@@ -308,5 +308,5 @@ ONE_TOKEN: Final = Pair(
     8,
     "Don't give each node a single token on the ring.",
     "Do use many partitions, and limit the load of each node.",
-    run_one_token,
+    compare_key_balance,
 )

@@ -11,7 +11,7 @@ from zlib import crc32
 from msgspec import Struct, field
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pairs.harness import NODES, POINTS, PairCluster, QuizRooms
+from cluster.experiments.pairs.harness import NODES, POINTS, PairCluster, QuizClient
 from cluster.experiments.pairs.model import (
     Figure,
     Pair,
@@ -46,7 +46,7 @@ ONE_WITHIN_US: Final = 5 * SECOND
 SETTLED_WITHIN_US: Final = 30 * SECOND
 
 
-class CoinBehaviour(QuizBehaviour):
+class PickOneMergeBehaviour(QuizBehaviour):
     """A deliberately flawed implementation of the quiz room. When two versions of the room's state
     conflict, it keeps an arbitrary version instead of merging them.
     """
@@ -91,12 +91,12 @@ def run_random_twin(run: PairRun) -> PairOutcome:
     """Run an experiment in which a network partition leaves a quiz room running on both sides. It
     compares discarding one side's state with merging the two states.
     """
-    with _register_coin_behaviour():
-        discarding = _run_partition(run, "wrong", COIN)
-    merging = _run_partition(run, "right", "quiz")
+    with _register_pick_one_behaviour():
+        discarding = _measure_merge_after_split(run, "wrong", COIN)
+    merging = _measure_merge_after_split(run, "right", "quiz")
     return PairOutcome(
-        wrong=_merge_figures(discarding),
-        right=_merge_figures(merging),
+        wrong=_merge_metrics(discarding),
+        right=_merge_metrics(merging),
         claims=(
             check(
                 "discarding one instance loses acknowledged points",
@@ -123,16 +123,16 @@ def run_random_twin(run: PairRun) -> PairOutcome:
 
 
 @contextmanager
-def _register_coin_behaviour() -> Generator[None]:
-    """Register `CoinBehaviour` for all nodes in this process, for the duration of the context."""
-    BEHAVIOURS[COIN] = CoinBehaviour()
+def _register_pick_one_behaviour() -> Generator[None]:
+    """Register `PickOneMergeBehaviour` for all nodes in this process, for the duration of the context."""
+    BEHAVIOURS[COIN] = PickOneMergeBehaviour()
     try:
         yield
     finally:
         del BEHAVIOURS[COIN]
 
 
-def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
+def _merge_metrics(result: MergeResult) -> tuple[Figure, ...]:
     return (
         Figure(
             "points after the partition heals", result.shown, "points", code="points-after-heal"
@@ -161,9 +161,9 @@ def _merge_figures(result: MergeResult) -> tuple[Figure, ...]:
     )
 
 
-def _run_partition(run: PairRun, variant: Variant, behaviour: str) -> MergeResult:
+def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -> MergeResult:
     cluster = PairCluster(run, variant, NODES)
-    quiz, network = QuizRooms(cluster), cluster.world.network
+    quiz, network = QuizClient(cluster), cluster.world.network
     quiz.open(ROOM, "checkpoint", behaviour)
     cluster.note(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
 
@@ -172,7 +172,7 @@ def _run_partition(run: PairRun, variant: Variant, behaviour: str) -> MergeResul
         return any(node in side and process.status == "serving" for node, process in instances)
 
     rng = Random(f"{run.seed}/random twin")  # verbatim
-    minority = _choose_minority(cluster, rng)
+    minority = _choose_minority_nodes(cluster, rng)
     majority = tuple(name for name in cluster.expected if name not in minority)
     network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
     cluster.note(f"{' '.join(minority)} are partitioned from {' '.join(majority)}")
@@ -211,7 +211,7 @@ def _run_partition(run: PairRun, variant: Variant, behaviour: str) -> MergeResul
     )
 
 
-def _choose_minority(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
+def _choose_minority_nodes(cluster: PairCluster, rng: Random) -> tuple[str, ...]:
     """Choose two nodes to form the smaller side of a network partition. At least one of them stores
     the quiz room's record, so that both sides know that the room exists.
     """
@@ -249,7 +249,7 @@ GONE_WITHIN_US: Final = 20 * SECOND
 SERVING_WITHIN_US: Final = 20 * SECOND
 
 
-class DeployResult(Struct):
+class RollingRestartResult(Struct):
     ran: int = 0
     """Number of rooms that were running on a node when it was stopped."""
     migrated: int = 0
@@ -263,11 +263,11 @@ class DeployResult(Struct):
 
 def run_kill_deploy(run: PairRun) -> PairOutcome:
     """Compare a rolling restart that kills each node with one that drains each node."""
-    kill = _DeployRun(run, "wrong").result
-    drain = _DeployRun(run, "right").result
+    kill = _RollingRestartRun(run, "wrong").result
+    drain = _RollingRestartRun(run, "right").result
     return PairOutcome(
-        wrong=_deploy_figures(kill),
-        right=_deploy_figures(drain),
+        wrong=_restart_metrics(kill),
+        right=_restart_metrics(drain),
         claims=(
             check(
                 "kill: in-memory rooms lose acknowledged points",
@@ -293,7 +293,7 @@ def run_kill_deploy(run: PairRun) -> PairOutcome:
     )
 
 
-def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
+def _restart_metrics(result: RollingRestartResult) -> tuple[Figure, ...]:
     return (
         Figure(
             "points acknowledged",
@@ -323,24 +323,24 @@ def _deploy_figures(result: DeployResult) -> tuple[Figure, ...]:
     )
 
 
-class _DeployRun:
+class _RollingRestartRun:
     """One run of the rolling restart experiment, which either kills or drains the nodes."""
 
     def __init__(self, run: PairRun, variant: Variant) -> None:
-        self.result = DeployResult()
+        self.result = RollingRestartResult()
         self._stopping = ""
         self._cluster = cluster = PairCluster(run, variant, NODES)
         cluster.world.watchers.append(self._on_fact)
-        self._quiz = QuizRooms(cluster)
+        self._quiz = QuizClient(cluster)
         self._rooms = {f"{keep}-{n}": keep for n in range(1, ROOMS_PER_MODE + 1) for keep in KEEPS}
         for room, keep in self._rooms.items():
             self._quiz.open(room, keep)
         self._submit_answers()
         cluster.note(f"{2 * ROOMS_PER_MODE} rooms are running, half of them without checkpoints")
         for name in list(cluster.expected):
-            self._restart(name)
+            self._restart_node(name)
             self._submit_answers()
-        self._count_losses()
+        self._record_losses()
 
     def _on_fact(self, fact: Fact) -> None:
         if isinstance(fact.payload, RoomMoved) and fact.node == self._stopping:
@@ -352,7 +352,7 @@ class _DeployRun:
         names = self._cluster.expected
         self._quiz.answer([(names[i % len(names)], room) for i, room in enumerate(self._rooms)])
 
-    def _restart(self, name: str) -> None:
+    def _restart_node(self, name: str) -> None:
         cluster = self._cluster
         room_count = len(cluster.node(name).rooms.running)
         self.result.ran += room_count
@@ -380,7 +380,7 @@ class _DeployRun:
     def _all_rooms_serving(self) -> bool:
         return all(map(self._quiz.has_single_instance, self._rooms))
 
-    def _count_losses(self) -> None:
+    def _record_losses(self) -> None:
         result, node = self.result, self._cluster.expected[0]
         for room, keep in self._rooms.items():
             acknowledged = self._quiz.acknowledged[room]

@@ -96,7 +96,7 @@ class RoomHistory(Struct, frozen=True):
         return max(moment.buffered for moment in self.moments)
 
     @property
-    def blocked(self) -> int:
+    def max_blocked_tasks(self) -> int:
         """Maximum number of tasks that were blocked on the room at any time."""
         return max(moment.blocked for moment in self.moments)
 
@@ -112,11 +112,11 @@ def run_room(new_room: Callable[[], RoomVariant], seed: int) -> RoomHistory:
     scheduler.spawn(_run_in_sequence(room.read_scores() for _ in range(SPECTATOR_READS)))
     moments: list[RoomMoment] = []
 
-    def record_moment() -> None:
-        torn = sum(reading.torn for reading in room.reads)
+    def record_snapshot() -> None:
+        torn = sum(reading.is_inconsistent for reading in room.reads)
         moments.append(RoomMoment(room.board, room.buffered, room.blocked, room.retries, torn))
 
-    scheduler.run(record_moment)
+    scheduler.run(record_snapshot)
     given = sum(answer.points for player_answers in answers for answer in player_answers)
     count = sum(map(len, answers))
     return RoomHistory(room.title, given, count, len(room.reads), tuple(moments))
@@ -134,13 +134,13 @@ def run_three_ways(run: PairRun) -> PairOutcome:
     unguarded = run_room(UnguardedRoom, run.seed)
     actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
-    def note(variant: Variant, history: RoomHistory) -> None:
+    def log_result(variant: Variant, history: RoomHistory) -> None:
         summary = f"{history.title}: {history.last.board.total} of {history.submitted} points, {history.lost} lost"
         run.note(variant, len(history.moments) * STEP_US, summary)
 
-    note("wrong", unguarded)
+    log_result("wrong", unguarded)
     for history in right:
-        note("right", history)
+        log_result("right", history)
     return PairOutcome(
         wrong=(
             Figure("points lost", unguarded.lost, f"of {unguarded.submitted}", code="points-lost"),
@@ -163,7 +163,10 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             ),
             Figure("longest actor mailbox", actor.max_buffered, "messages", code="max-mailbox"),
             Figure(
-                "most senders blocked on channels", channels.blocked, "senders", code="max-blocked"
+                "most senders blocked on channels",
+                channels.max_blocked_tasks,
+                "senders",
+                code="max-blocked",
             ),
             Figure(
                 "transaction retries",
@@ -202,7 +205,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             check(
                 "channels: senders block, so no message is buffered",
                 (channels.max_buffered, "==", 0, "buffered"),
-                of=(channels.blocked, "senders blocked at the peak"),
+                of=(channels.max_blocked_tasks, "senders blocked at the peak"),
             ),
             check(
                 "transactions: a conflict causes a retry instead of blocking",

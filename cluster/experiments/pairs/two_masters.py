@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.history import ClientOperation, OperationOutcome, RunHistory
 from cluster.analysis.masters import MasterHistory
-from cluster.analysis.measures import Measures, measure
+from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
 from cluster.effects import Response
 from cluster.experiments.pairs.harness import AGREED_WITHIN_US, NODES, QUIET, PairCluster
@@ -53,25 +53,25 @@ EVERY_US: Final = 20 * MS
 """Interval between two writes on each side of the partition, in microseconds."""
 
 
-class SideWrites(Struct):
+class PartitionSideWriteCounts(Struct):
     """Counts of the attempted and the acknowledged writes on one side of a network partition."""
 
     tried: int = 0
     acknowledged: int = 0
 
 
-class SplitResult(Struct):
+class SplitBrainResult(Struct):
     """Measurements from one run of the network partition experiment."""
 
-    measures: Measures
+    measures: RunMetrics
     discarded: int
     """Number of acknowledged writes that the nodes reported as discarded."""
     committers: int
     """Largest number of masters that committed writes in a single term."""
     committed: int
     """Number of acknowledgements that identify the committing master and its term."""
-    small: SideWrites = field(default_factory=SideWrites)
-    large: SideWrites = field(default_factory=SideWrites)
+    small: PartitionSideWriteCounts = field(default_factory=PartitionSideWriteCounts)
+    large: PartitionSideWriteCounts = field(default_factory=PartitionSideWriteCounts)
 
     @property
     def lost(self) -> int:
@@ -83,11 +83,11 @@ def run_two_masters(run: PairRun) -> PairOutcome:
     """Compare two ways to replace a master during a network partition: failover after a timeout,
     and election by a majority. Both runs use the same partition and workload.
     """
-    timer = _SplitRun(run, "wrong", "failover").result
-    majority = _SplitRun(run, "right", "majority").result
+    timer = _SplitBrainRun(run, "wrong", "failover").result
+    majority = _SplitBrainRun(run, "right", "majority").result
     return PairOutcome(
         wrong=(
-            *_build_figures(timer),
+            *_split_brain_metrics(timer),
             Figure(
                 "writes discarded by a demoted master",
                 timer.discarded,
@@ -95,7 +95,7 @@ def run_two_masters(run: PairRun) -> PairOutcome:
                 code="discarded-writes",
             ),
         ),
-        right=_build_figures(majority),
+        right=_split_brain_metrics(majority),
         claims=(
             check(
                 "timeout failover: two masters are active at the same time",
@@ -131,7 +131,7 @@ def run_two_masters(run: PairRun) -> PairOutcome:
     )
 
 
-def _build_figures(result: SplitResult) -> tuple[Figure, ...]:
+def _split_brain_metrics(result: SplitBrainResult) -> tuple[Figure, ...]:
     small, large, measures = result.small, result.large, result.measures
     return (
         Figure("acknowledged writes lost", result.lost, "writes", code="lost-writes"),
@@ -159,7 +159,7 @@ def _build_figures(result: SplitResult) -> tuple[Figure, ...]:
     )
 
 
-class _SplitRun:
+class _SplitBrainRun:
     """One run of the network partition experiment. It starts a cluster of the given architecture,
     partitions it while clients write, and measures the result.
     """
@@ -247,7 +247,7 @@ class _SplitRun:
         ended_at = self._cluster.world.now
         self._operations[number] = replace(operation, ended=ended_at, outcome=outcome)
 
-    def _measure_result(self, split_us: tuple[int, int]) -> SplitResult:
+    def _measure_result(self, split_interval_us: tuple[int, int]) -> SplitBrainResult:
         """Read every key back, and measure the losses and the availability of each side."""
         cluster, operations = self._cluster, tuple(self._operations.values())
         requests = (("n1", GetRequest(operation.key.encode())) for operation in operations)
@@ -261,13 +261,13 @@ class _SplitRun:
         cluster.note(
             f"the final read returns a result for {len(final):,} of {len(operations):,} keys"
         )
-        result = SplitResult(
-            measures=measure(RunHistory(operations, self._masters.spans, final)),
+        result = SplitBrainResult(
+            measures=compute_run_metrics(RunHistory(operations, self._masters.spans, final)),
             discarded=sum(operation.count for operation in self._masters.discards),
             committers=max(map(len, self._terms.values()), default=0),
             committed=self._committed,
         )
-        split_at, healed_at = split_us
+        split_at, healed_at = split_interval_us
         for operation in operations:
             if split_at <= operation.invoked < healed_at:
                 side = result.large if operation.client else result.small

@@ -62,7 +62,7 @@ PARTITIONS = 1
 """Number of partitions. One is enough, because each workload uses a single key."""
 
 
-def config_for(replicas: int, flush_ms: int) -> Config:
+def make_node_config(replicas: int, flush_ms: int) -> Config:
     """Return a node configuration with `replicas` replicas and a broadcast flush period of
     `flush_ms`.
 
@@ -159,12 +159,12 @@ class MaelstromAdapter:
             self._log_error(f"invalid message: {error}: {data[:120]!r}")
             if error.client and error.msg_id is not None:
                 self._send_error(error.client, error.msg_id, Code.MALFORMED_REQUEST, str(error))
-            return self._drain()
+            return self._take_output_lines()
         try:
             self._handle_message(line)
         except AdapterError as error:
             self._send_error(line.src, line.body.msg_id, error.code, str(error))
-        return self._drain()
+        return self._take_output_lines()
 
     def due(self) -> int | None:
         """Return the time by which `tick` must be called, or None if there is no deadline."""
@@ -178,36 +178,36 @@ class MaelstromAdapter:
         self._now = now
         if self._host is not None:
             self._host.tick(now)
-        return self._drain()
+        return self._take_output_lines()
 
-    def _drain(self) -> list[bytes]:
+    def _take_output_lines(self) -> list[bytes]:
         self._reply_to_init()
         lines, self._out = self._out, []
         return lines
 
     # --- lines ----------------------------------------------------------------------------------
 
-    def _handle_message(self, line: MaelstromMessage) -> None:
-        body = line.body
+    def _handle_message(self, message: MaelstromMessage) -> None:
+        body = message.body
         if body.type == "init":
-            self._handle_init(line)
+            self._handle_init(message)
             return
         if self._host is None:
             raise AdapterError(
                 Code.TEMPORARILY_UNAVAILABLE, "the node has not received an init message yet"
             )
         if body.type == PEER:
-            self._handle_packet(self._host, line)
+            self._handle_packet(self._host, message)
         elif body.in_reply_to is None:
-            self._handle_request(self._host, line)
+            self._handle_request(self._host, message)
 
-    def _handle_packet(self, host: MaelstromHost, line: MaelstromMessage) -> None:
+    def _handle_packet(self, host: MaelstromHost, message: MaelstromMessage) -> None:
         try:
-            packet = decode_packet(line.body.packet)
+            packet = decode_packet(message.body.packet)
         except MalformedMessageError as error:
-            self._log_error(f"invalid packet from {line.src}: {error}")
+            self._log_error(f"invalid packet from {message.src}: {error}")
             return
-        host.arrived(packet, line.src, len(line.body.packet), self._now)
+        host.arrived(packet, message.src, len(message.body.packet), self._now)
 
     def _send(self, to: str, packet: Packet) -> None:
         self._out.append(encode(self._name, to, {"type": PEER, "packet": encode_packet(packet)}))
@@ -222,8 +222,8 @@ class MaelstromAdapter:
 
     # --- init -----------------------------------------------------------------------------------
 
-    def _handle_init(self, line: MaelstromMessage) -> None:
-        body = line.body
+    def _handle_init(self, message: MaelstromMessage) -> None:
+        body = message.body
         if self._host is not None:
             raise AdapterError(
                 Code.PRECONDITION_FAILED, f"this node is already initialized as {self._name}"
@@ -234,14 +234,14 @@ class MaelstromAdapter:
         self._epoch = self._now // EPOCH_US
         self._all_nodes = tuple(sorted(map(NodeId, body.node_ids)))
         replicas = len(body.node_ids) if self._workload in STORAGE_WORKLOADS else 1
-        config = config_for(replicas, self._flush_ms)
+        config = make_node_config(replicas, self._flush_ms)
         self._host = MaelstromHost(
             self._name, self._epoch, config, self._rng, self._send, lambda fact: self._on_fact(fact)
         )
         # The first node creates the cluster, and the other nodes join through the seeds.
         seeds = tuple(name for name in body.node_ids[:SEEDS] if name != self._name)
         first = self._name == body.node_ids[0]
-        self._init, self._init_due = line, self._now + INIT_WAIT_US
+        self._init, self._init_due = message, self._now + INIT_WAIT_US
         self._host.boot(() if first else seeds, self._pid, self._now)
 
     def _reply_to_init(self) -> None:
@@ -258,22 +258,22 @@ class MaelstromAdapter:
 
     # --- requests -------------------------------------------------------------------------------
 
-    def _handle_request(self, host: MaelstromHost, line: MaelstromMessage) -> None:
-        body = line.body
+    def _handle_request(self, host: MaelstromHost, message: MaelstromMessage) -> None:
+        body = message.body
         match body.type:
             case "echo":
-                self._reply(line, {"echo": required_field(body.echo, "echo")})
+                self._reply(message, {"echo": required_field(body.echo, "echo")})
             case "generate":
                 self._ids += 1
-                self._reply(line, {"id": f"{self._name}-{self._epoch}-{self._ids}"})
+                self._reply(message, {"id": f"{self._name}-{self._epoch}-{self._ids}"})
             case "topology":
                 if self._follow_topology:
                     links = (body.topology or {}).get(self._name, ())
                     host.submit(LinksCommand(tuple(map(NodeId, links))), _ignore, self._now)
-                self._reply(line, {})
+                self._reply(message, {})
             case "broadcast" | "read" | "add":
                 request = self._translate_request(body)
-                host.submit(request, lambda response: self._respond(line, response), self._now)
+                host.submit(request, lambda response: self._respond(message, response), self._now)
             case _:
                 raise AdapterError(Code.NOT_SUPPORTED, f"unsupported message type {body.type!r}")
 
@@ -307,7 +307,7 @@ class MaelstromAdapter:
 
     def _respond(self, line: MaelstromMessage, response: Response) -> None:
         try:
-            self._reply(line, answer_body(response, self._workload))
+            self._reply(line, to_reply_body(response, self._workload))
         except AdapterError as error:
             self._send_error(line.src, line.body.msg_id, error.code, str(error))
 
@@ -337,7 +337,7 @@ def element_to_json(element: object) -> object:
     return Raw(element.encode()) if isinstance(element, str) else element
 
 
-def answer_body(response: Response, workload: Workload) -> Answer:
+def to_reply_body(response: Response, workload: Workload) -> Answer:
     """Convert the node's response to a Maelstrom reply body. Raise `AdapterError` if the request
     failed.
     """

@@ -45,7 +45,7 @@ from cluster.messages import (
 )
 from cluster.node import Node
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import Record, leaf_range, position
+from cluster.values.versions import Record, merkle_leaf_range, position
 
 
 class MemoryRecords:
@@ -89,7 +89,7 @@ class MemoryRecords:
         key `after` and has about `bytes_max` bytes.
         """
         records = self._records.get(partition, {})
-        first, end = leaf_range(leaf, leaves)
+        first, end = merkle_leaf_range(leaf, leaves)
         begin = max(first, position(after)) if after else first
         order = sorted(
             (key_position, key) for key in records if begin < (key_position := position(key)) < end
@@ -157,10 +157,10 @@ class MaelstromHost:
     # --- inputs ---------------------------------------------------------------------------------
 
     def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
-        self._feed(Booted(tuple(map(address_of, seeds)), pid), now)
+        self._feed_input(Booted(tuple(map(address_of, seeds)), pid), now)
 
     def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
-        self._feed(Received(packet, address_of(source), size), now)
+        self._feed_input(Received(packet, address_of(source), size), now)
 
     def submit(self, request: Request, on_response: ResponseCallback, now: int) -> None:
         """Submit a request. `on_response` is called once with the response, possibly before this method
@@ -169,7 +169,7 @@ class MaelstromHost:
         self._last_request += 1
         request_id = RequestId(self._last_request)
         self._callbacks[request_id] = on_response
-        self._feed(Requested(request_id, request), now)
+        self._feed_input(Requested(request_id, request), now)
 
     def due(self) -> int | None:
         """Return the deadline of the next timer in microseconds, or None if no timer is set."""
@@ -182,11 +182,11 @@ class MaelstromHost:
         while (due := self.due()) is not None and due <= now and not self.halted:
             _, timer = heappop(self._heap)
             del self._timers[timer]
-            self._feed(TimerFired(timer, due), now)
+            self._feed_input(TimerFired(timer, due), now)
 
     # --- effects --------------------------------------------------------------------------------
 
-    def _feed(self, event: Input, now: int) -> None:
+    def _feed_input(self, event: Input, now: int) -> None:
         self._now = now
         self._inbox.append(event)
         if self._busy:
@@ -195,11 +195,11 @@ class MaelstromHost:
         try:
             while self._inbox and not self.halted:
                 for effect in self.node.handle(self._inbox.popleft(), self._now):
-                    self._perform(effect)
+                    self._execute_effect(effect)
         finally:
             self._busy = False
 
-    def _perform(self, effect: Effect) -> None:
+    def _execute_effect(self, effect: Effect) -> None:
         match effect:
             case Send(_, address, _, packet):
                 self._send(address.removesuffix(PORT), packet)

@@ -30,7 +30,7 @@ class Code(IntEnum):
     TXN_CONFLICT = 30
 
     @property
-    def definite(self) -> bool:
+    def is_definite_failure(self) -> bool:
         """Whether the error guarantees that the request was not applied and never will be."""
         return self not in (Code.TIMEOUT, Code.CRASH)
 

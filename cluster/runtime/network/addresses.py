@@ -58,21 +58,21 @@ _IPV4_MAPPED_PREFIX: Final = "::ffff:"
 
 @lru_cache(maxsize=4_096)
 def format_address(host: str, port: int) -> Address:
-    host = plain_host(host)
+    host = unmap_ipv4_host(host)
     return Address(f"[{host}]:{port}" if ":" in host else f"{host}:{port}")
 
 
-def plain_host(host: str) -> str:
+def unmap_ipv4_host(host: str) -> str:
     """Convert an IPv4-mapped IPv6 address to plain IPv4, and return any other host unchanged."""
     return host.removeprefix(_IPV4_MAPPED_PREFIX) if "." in host else host
 
 
-def mapped_host(host: str) -> str:
+def to_ipv4_mapped_host(host: str) -> str:
     """Convert an IPv4 address to the IPv4-mapped form that a dual-stack socket requires."""
     return host if ":" in host else _IPV4_MAPPED_PREFIX + host
 
 
-def split_name(address: str) -> tuple[str, int] | None:
+def split_host_port(address: str) -> tuple[str, int] | None:
     """Split an address into its host, which may be a name, and its port. Return None if it is
     invalid.
     """
@@ -83,13 +83,13 @@ def split_name(address: str) -> tuple[str, int] | None:
     return (host, int(digits)) if len(digits) <= 5 and int(digits) <= PORT_MAX else None
 
 
-def resolve_address(address: str, known: str = "") -> Address | None:
+def resolve_address(address: str, preferred: str = "") -> Address | None:
     """Resolve an address such as `localhost:7400` to a numeric address, or return None on failure.
 
-    Prefer `known` if it is among the results. This call blocks, so don't use it on the event loop.
+    Prefer `preferred` if it is among the results. This call blocks, so don't use it on the event loop.
     """
     results = resolve_all(address)
-    return Address(known) if known in results else next(iter(results), None)
+    return Address(preferred) if preferred in results else next(iter(results), None)
 
 
 def resolve_all(address: str) -> tuple[Address, ...]:
@@ -99,7 +99,7 @@ def resolve_all(address: str) -> tuple[Address, ...]:
     """
     if parse_address(address) is not None:
         return (Address(address),)
-    endpoint = split_name(address)
+    endpoint = split_host_port(address)
     if endpoint is None:
         return ()
     try:
@@ -116,7 +116,7 @@ def is_loopback(host: str) -> bool:
     return host.startswith("127.") or host == "::1"
 
 
-def is_local(host: str) -> bool:
+def is_loopback_or_link_local(host: str) -> bool:
     """Return whether `host` is a loopback address or an IPv6 link-local address."""
     return is_loopback(host) or re.match("fe[89ab]", host) is not None
 
@@ -126,7 +126,7 @@ def is_wildcard(host: str) -> bool:
     return host in ("0.0.0.0", "::", "")
 
 
-def bind_pair(address: str) -> tuple[socket.socket, socket.socket]:
+def bind_udp_and_tcp(address: str) -> tuple[socket.socket, socket.socket]:
     """Return a UDP socket and a listening TCP socket that are bound to the same port."""
     host, requested_port = _endpoint_to_bind(address, example_port=7400)
     for _ in range(BIND_TRIES):
@@ -160,8 +160,8 @@ def _endpoint_to_bind(address: str, example_port: int) -> tuple[str, int]:
     return endpoint
 
 
-def bound_address(bound: socket.socket) -> Address:
-    host, port = bound.getsockname()[:2]
+def bound_address(sock: socket.socket) -> Address:
+    host, port = sock.getsockname()[:2]
     return format_address(host, port)
 
 

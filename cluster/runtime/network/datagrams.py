@@ -11,9 +11,14 @@ from cluster.messages import (
     Packet,
     Ping,
 )
-from cluster.runtime.network.addresses import format_address, mapped_host, parse_address, plain_host
+from cluster.runtime.network.addresses import (
+    format_address,
+    parse_address,
+    to_ipv4_mapped_host,
+    unmap_ipv4_host,
+)
 from cluster.runtime.network.faults import TransportFaults
-from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.receivers import (
     INCOMING_CUT,
     NO_SECRET_HERE,
@@ -21,7 +26,7 @@ from cluster.runtime.network.receivers import (
     CodedDetail,
     PacketReceiver,
 )
-from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (
     DATAGRAM_MARK,
@@ -49,16 +54,16 @@ class Datagrams(asyncio.DatagramProtocol):
         receiver: DatagramReceiver,
         faults: TransportFaults,
         keyring: Keyring | None = None,
-        reachability: Reachability | None = None,
+        reachability: ReachabilityDetector | None = None,
         name: NodeId = NOBODY,
     ) -> None:
-        self._reachability = reachability or Reachability()
+        self._reachability = reachability or ReachabilityDetector()
         self._receiver = receiver
-        self._seal = None if keyring is None else keyring.datagrams(self._put_sealed, name)
+        self._seal = None if keyring is None else keyring.datagrams(self._send_raw, name)
         self._faults = faults
         self.bytes_out = 0
         """Bytes sent since the caller last reset this counter."""
-        self.sent_bytes = SentBytes()
+        self.sent_bytes = SentByteCounters()
         self._transport: asyncio.DatagramTransport | None = None
         self._bound_host = ""
         """The host that the socket is bound to."""
@@ -71,13 +76,13 @@ class Datagrams(asyncio.DatagramProtocol):
         data = encode(packet)
         self.sent_bytes.add(packet, len(data))
         if to and type(packet.body) is Ping:
-            self._reachability.probe_sent(to, address)
+            self._reachability.record_probe_sent(to, address)
         faults = self._faults
         if faults.active:
             if faults.is_cut(to, address, "out"):
                 self._receiver.rejected("cut", to or address, OUTGOING_CUT)
                 return
-            if faults.should_drop(to, address):
+            if faults.should_drop_datagram(to, address):
                 detail = "outgoing packet dropped by injected loss"
                 self._receiver.rejected("loss", to or address, detail)
                 return
@@ -89,16 +94,16 @@ class Datagrams(asyncio.DatagramProtocol):
         self._put(data, destination, to)
 
     def _put(self, data: bytes, destination: tuple[str, int], to: NodeId) -> None:
-        sealed = data if self._seal is None else self._seal.seal(data, destination, to)
-        self._put_sealed(sealed, destination)
+        sealed = data if self._seal is None else self._seal.encrypt(data, destination, to)
+        self._send_raw(sealed, destination)
 
-    def _put_sealed(self, data: bytes, destination: tuple[str, int]) -> None:
+    def _send_raw(self, data: bytes, destination: tuple[str, int]) -> None:
         transport = self._transport
         if transport is None or transport.is_closing():
             return
         host, port = destination
         if self._bound_host == "::":
-            host = mapped_host(host)
+            host = to_ipv4_mapped_host(host)
         elif (":" in host) != (":" in self._bound_host):
             families = ("IPv6", "IPv4") if ":" in host else ("IPv4", "IPv6")
             detail = "has an {} address, but this node sends from an {} address".format(*families)
@@ -125,7 +130,7 @@ class Datagrams(asyncio.DatagramProtocol):
         self._bound_host = transport.get_extra_info("sockname")[0]
 
     def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
-        sender_address = plain_host(addr[0]), addr[1]
+        sender_address = unmap_ipv4_host(addr[0]), addr[1]
         source = format_address(*sender_address)
         receiver = self._receiver
         try:
@@ -153,7 +158,7 @@ class Datagrams(asyncio.DatagramProtocol):
             if faults.is_cut(packet.sender, source, "in"):
                 receiver.rejected("cut", packet.sender or source, INCOMING_CUT)
                 return
-            if faults.should_drop(packet.sender, source):
+            if faults.should_drop_datagram(packet.sender, source):
                 detail = "incoming packet dropped by injected loss"
                 receiver.rejected("loss", packet.sender or source, detail)
                 return

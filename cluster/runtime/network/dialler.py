@@ -26,7 +26,7 @@ DIAL_LOST_US: Final = 200_000
 """Duration after which a connection attempt has probably lost its SYN packet."""
 
 
-class _Introduction:
+class _PeerNameReader:
     """The `FrameReader` of a dialled, encrypted connection until the peer has sent its name."""
 
     def __init__(self, next_reader: FrameReader) -> None:
@@ -76,16 +76,16 @@ class Dialler:
 
     async def connect(self, peer: PeerLink) -> tuple[FramedStream, list[memoryview]]:
         """Connect to a peer, and return the connection and the frames that have already arrived."""
-        stream = await self._attempt(peer)
+        stream = await self._attempt_connection(peer)
         stream.write(self._greeting())
         if stream.closed or not stream.encrypted:
             return stream, []
-        introduction = stream.reader = _Introduction(stream.reader)
+        introduction = stream.reader = _PeerNameReader(stream.reader)
         await _await_handshake(stream, introduction.finished.wait())
         stream.reader = introduction.next_reader
         return stream, introduction.received
 
-    def restart_if_stuck(self, name: NodeId, address: Address) -> None:
+    def restart_stalled_connect(self, name: NodeId, address: Address) -> None:
         """Restart a connection attempt that seems to have lost its SYN packet. TCP would retransmit
         that packet only after one second, when the attempt times out.
         """
@@ -95,8 +95,8 @@ class Dialler:
                     attempt.cancel()
                 return
 
-    async def _attempt(self, peer: PeerLink) -> FramedStream:
-        """Connect to a peer. Retry once if `restart_if_stuck` cancels the first attempt."""
+    async def _attempt_connection(self, peer: PeerLink) -> FramedStream:
+        """Connect to a peer. Retry once if `restart_stalled_connect` cancels the first attempt."""
         first = asyncio.get_running_loop().create_task(self._connect(peer))
         self._attempts[peer] = clock.now(), first
         try:
@@ -113,7 +113,7 @@ class Dialler:
 
     async def _connect(self, peer: PeerLink) -> FramedStream:
         host, port = parse_address(peer.address) or ("", 0)
-        if self._faults.is_severed(peer.name, peer.address):
+        if self._faults.is_cut_either_way(peer.name, peer.address):
             await asyncio.sleep(DIAL_TIMEOUT_S)
             raise TimeoutError
         loop = asyncio.get_running_loop()

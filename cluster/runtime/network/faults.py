@@ -126,7 +126,7 @@ class TransportFaults:
         ]  # verbatim
         return tuple(descriptions)
 
-    def amounts(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
+    def fault_amounts_by_peer(self, kind: FaultKind) -> tuple[tuple[NodeId, int], ...]:
         """Return the injected amount for each peer: a percentage for "loss", or milliseconds for
         "delay". The result is empty for other kinds of faults.
         """
@@ -146,27 +146,27 @@ class TransportFaults:
                 return cut in ("both", direction)
         return False
 
-    def is_severed(self, name: NodeId, address: Address) -> bool:
+    def is_cut_either_way(self, name: NodeId, address: Address) -> bool:
         """Return whether either direction is cut, which makes a TCP handshake impossible."""
         return self.is_cut(name, address, "in") or self.is_cut(name, address, "out")
 
-    def should_drop(self, name: NodeId, address: Address) -> bool:
+    def should_drop_datagram(self, name: NodeId, address: Address) -> bool:
         """Decide at random whether to drop one datagram."""
-        fraction = self._find_rule(self._loss, name, address, 0.0)
+        fraction = self._lookup_peer_setting(self._loss, name, address, 0.0)
         return fraction > 0 and self._rng.random() < fraction
 
-    def slows(self, name: NodeId, address: Address) -> bool:
+    def has_loss_or_delay(self, name: NodeId, address: Address) -> bool:
         """Return whether injected loss or delay can hold back traffic to this peer."""
-        lossy = self._find_rule(self._loss, name, address, 0.0) > 0
-        return lossy or self._find_rule(self._delay_us, name, address, 0) > 0
+        lossy = self._lookup_peer_setting(self._loss, name, address, 0.0) > 0
+        return lossy or self._lookup_peer_setting(self._delay_us, name, address, 0) > 0
 
     def delay_for_packet_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
         """Return the injected delay for one packet in microseconds, including any TCP
         retransmissions.
         """
-        delay_us = self._find_rule(self._delay_us, name, address, 0)
+        delay_us = self._lookup_peer_setting(self._delay_us, name, address, 0)
         if stream:
-            fraction = self._find_rule(self._loss, name, address, 0.0)
+            fraction = self._lookup_peer_setting(self._loss, name, address, 0.0)
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if fraction <= 0 or self._rng.random() >= fraction:
@@ -175,7 +175,7 @@ class TransportFaults:
                 timeout *= 2
         return delay_us
 
-    def _find_rule(
+    def _lookup_peer_setting(
         self, table: dict[str, _Number], name: str, address: str, default: _Number
     ) -> _Number:
         for peer in (name, address, EVERYONE):

@@ -33,16 +33,16 @@ from cluster.runtime import clock
 from cluster.runtime.network.addresses import parse_address
 from cluster.runtime.network.dialler import Dialler
 from cluster.runtime.network.faults import RETRANSMIT_US, TransportFaults
-from cluster.runtime.network.misdirected import misdirected_response
+from cluster.runtime.network.misdirected import wrong_port_response
 from cluster.runtime.network.monitor import LinkMonitor
 from cluster.runtime.network.peer_link import PeerLink
-from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.receivers import (
     INCOMING_CUT,
     OUTGOING_CUT,
     PacketReceiver,
 )
-from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
 from cluster.values.members import NOBODY, Address, NodeId
@@ -110,9 +110,9 @@ class PeerLinks:
         events: LinkEvents,
         faults: TransportFaults,
         keyring: Keyring | None = None,
-        reachability: Reachability | None = None,
+        reachability: ReachabilityDetector | None = None,
     ) -> None:
-        self._reachability = reachability or Reachability()
+        self._reachability = reachability or ReachabilityDetector()
         self._keyring = keyring
         self._own_address = own_address
         self._cluster = hello.cluster
@@ -129,11 +129,11 @@ class PeerLinks:
         self._clients: WeakSet[FramedStream] = WeakSet()
         self._dials: set[asyncio.Task[None]] = set()
         self._closing = False
-        self._dialler = Dialler(self._new_outgoing_stream, self._greeting, faults)
+        self._dialler = Dialler(self._new_outgoing_stream, self._encode_hello_frame, faults)
         self._monitor = LinkMonitor(
-            self._peer_by_stream, self._greeting, faults, self._reachability
+            self._peer_by_stream, self._encode_hello_frame, faults, self._reachability
         )
-        self.sent_bytes = SentBytes()
+        self.sent_bytes = SentByteCounters()
         self.http_address = ""
         """The address to suggest to HTTP clients. Empty if it is unknown."""
 
@@ -141,7 +141,7 @@ class PeerLinks:
 
     def send(self, to: NodeId, address: Address, packet: Packet) -> None:
         """Send a packet to `address` over TCP, connecting first if necessary."""
-        peer = self._peers.get(address) or self._new_peer(address)
+        peer = self._peers.get(address) or self._new_peer_link(address)
         if peer is None:
             return
         if to:
@@ -182,14 +182,14 @@ class PeerLinks:
             return delay
         return faults.delay_for_packet_us(peer.name, peer.address, stream=True)
 
-    def faults_changed(self) -> None:
+    def on_faults_changed(self) -> None:
         """Shorten the pending delays of connections whose injected faults were healed.
 
         Real TCP recovers at its next retransmission. If queued frames kept their delays, they would
         block the connection for seconds after the heal.
         """
         for stream, peer in self._peer_by_stream.items():
-            if peer is not None and not self._faults.slows(peer.name, peer.address):
+            if peer is not None and not self._faults.has_loss_or_delay(peer.name, peer.address):
                 stream.shorten_delays(RETRANSMIT_US)
 
     def streams(self) -> list[FramedStream]:
@@ -199,12 +199,12 @@ class PeerLinks:
     def stream_count(self) -> int:
         return len(self._peer_by_stream)
 
-    def accept(self) -> FramedStream:
+    def new_incoming_stream(self) -> FramedStream:
         """Create the protocol object for an incoming connection."""
-        response = misdirected_response(self.http_address if self._keyring is None else "")
+        response = wrong_port_response(self.http_address if self._keyring is None else "")
         return FramedStream(self, self._on_accepted, self._keyring, self.sent_bytes, response)
 
-    def close_revoked(self) -> None:
+    def close_revoked_connections(self) -> None:
         """Abort the connections that use a revoked secret. Peers and clients then reconnect."""
         for stream in (*self.streams(), *self._clients):
             if stream.revoked:
@@ -222,7 +222,7 @@ class PeerLinks:
 
     # --- dialling ------------------------------------------------------------------------------
 
-    def _new_peer(self, address: Address) -> PeerLink | None:
+    def _new_peer_link(self, address: Address) -> PeerLink | None:
         if parse_address(address) is None:
             self._events.rejected("unknown", address, "invalid peer address")
             return None
@@ -267,14 +267,14 @@ class PeerLinks:
     def on_peer_datagram(self, name: NodeId, address: Address) -> None:
         """Handle a datagram from a peer, which shows that the path to the peer works."""
         if (probed_at := self._reachability.datagram_received(name)) is not None:
-            self._check_tcp(name, probed_at)
-        self._dialler.restart_if_stuck(name, address)
+            self._probe_tcp_connectivity(name, probed_at)
+        self._dialler.restart_stalled_connect(name, address)
 
-    def _check_tcp(self, name: NodeId, address: Address) -> None:
+    def _probe_tcp_connectivity(self, name: NodeId, address: Address) -> None:
         """Test whether TCP works to a peer that is reachable over UDP, by opening a connection. Do
         nothing if a connection exists or was attempted recently.
         """
-        peer = self._peers.get(address) or self._new_peer(address)
+        peer = self._peers.get(address) or self._new_peer_link(address)
         if peer is None or peer.stream is not None or peer.dialling or address == self._own_address:
             return
         if clock.now() >= peer.not_before + CHECK_AGAIN_US:
@@ -288,13 +288,13 @@ class PeerLinks:
         if stream.closed:
             self._on_dial_failed(peer, "closed")
             return
-        self._monitor.watch(stream, peer)
+        self._monitor.watch_connection(stream, peer)
         peer.add(stream, dialled=True)
         cut = self._faults.is_cut(peer.name, peer.address, "out")
-        for framed in peer.take_queue(stream.peer_name):
+        for framed in peer.take_queued_frames(stream.peer_name):
             if not cut:
                 stream.write(framed)
-        peer.close_spare_when_idle()
+        peer.close_redundant_when_idle()
         if received:
             self.frames(stream, received)
 
@@ -305,10 +305,10 @@ class PeerLinks:
         peer.not_before = clock.now() + DIAL_AGAIN_US
         if peer.stream is not None:
             # The peer has connected in the meantime, so send the queued frames on that connection.
-            for framed in peer.take_queue(peer.stream.peer_name):
+            for framed in peer.take_queued_frames(peer.stream.peer_name):
                 peer.stream.write(framed)
             return
-        dropped = peer.take_queue()
+        dropped = peer.take_queued_frames()
         self._record_failure(peer, error or reason)
         if reason == "refused":
             peer.answers = False  # The peer may restart with an older release.
@@ -317,7 +317,7 @@ class PeerLinks:
 
     def _record_failure(self, peer: PeerLink, error: str) -> None:
         peer.heard = False
-        self._reachability.tcp_failed(peer.name, error, clock.now())
+        self._reachability.record_tcp_failure(peer.name, error, clock.now())
 
     # --- incoming frames (`FrameReader`) -------------------------------------------------------
 
@@ -356,7 +356,7 @@ class PeerLinks:
         peer = self._peer_by_stream.pop(stream, None)
         if peer is None or not peer.remove(stream) or self._closing:
             return
-        if self._faults.active and self._faults.is_severed(peer.name, peer.address):
+        if self._faults.active and self._faults.is_cut_either_way(peer.name, peer.address):
             return  # An injected cut also hides the closing of a connection.
         reason: LossReason = "timeout" if stream.silent else "closed"
         if not stream.heard and not stream.stalled:
@@ -372,9 +372,11 @@ class PeerLinks:
             stream.abort()
             return
         self._peer_by_stream[stream] = None
-        asyncio.get_running_loop().call_later(IDENTIFY_TIMEOUT_S, self._expire, stream)
+        asyncio.get_running_loop().call_later(
+            IDENTIFY_TIMEOUT_S, self._abort_if_unidentified, stream
+        )
 
-    def _expire(self, stream: FramedStream) -> None:
+    def _abort_if_unidentified(self, stream: FramedStream) -> None:
         if self._peer_by_stream.get(stream, stream) is None:
             stream.abort()
 
@@ -414,7 +416,7 @@ class PeerLinks:
         address = hello.address
         peer = None if address == self._own_address else self._peers.get(address)
         if peer is None and address != self._own_address:
-            peer = self._new_peer(address)
+            peer = self._new_peer_link(address)
         if peer is None:
             stream.abort()
             return
@@ -423,16 +425,16 @@ class PeerLinks:
             stream.peer_name = name
         peer.answers = hello.answers
         stream.compound = hello.compound
-        self._monitor.watch(stream, peer)
+        self._monitor.watch_connection(stream, peer)
         if hello.answers:
-            stream.write_answer(self._greeting())
+            stream.write_answer(self._encode_hello_frame())
         replaced = peer.add(stream, dialled=False)
         if replaced is not None:
             self._peer_by_stream.pop(replaced, None)
             replaced.abort()
         if peer.dialled is not None:
             peer.dialled.abort_if_unanswered(MISSED_US)  # The peer has abandoned this connection.
-        peer.close_spare_when_idle()
+        peer.close_redundant_when_idle()
 
     def _on_hello(self, stream: FramedStream, peer: PeerLink, hello: Hello) -> PeerLink:
         """Handle a peer's `Hello`, and return the link for the address that the peer advertises.
@@ -441,7 +443,7 @@ class PeerLinks:
         connection then moves to the link for the advertised address.
         """
         if hello.address not in (peer.address, self._own_address):
-            advertised_link = self._peers.get(hello.address) or self._new_peer(hello.address)
+            advertised_link = self._peers.get(hello.address) or self._new_peer_link(hello.address)
             if advertised_link is not None:
                 dialled = peer.dialled is stream
                 peer.remove(stream)
@@ -455,13 +457,13 @@ class PeerLinks:
         stream.compound = hello.compound
         return peer
 
-    def readdress(self, own_address: Address) -> None:
+    def change_advertised_address(self, own_address: Address) -> None:
         """Change this node's advertised address, and announce it to the connected peers."""
         self._own_address = own_address
         self._hello = replace(self._hello, body=Hello(own_address, answers=True, compound=True))
         for stream, peer in self._peer_by_stream.items():
             if peer is not None and peer.answers:
-                stream.write_answer(self._greeting())
+                stream.write_answer(self._encode_hello_frame())
 
-    def _greeting(self) -> bytes:
+    def _encode_hello_frame(self) -> bytes:
         return encode_frame(replace(self._hello, identity=self._identity))

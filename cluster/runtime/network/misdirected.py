@@ -22,7 +22,7 @@ def is_http_client(first_bytes: bytes) -> bool:
     return _HTTP_OR_TLS.match(first_bytes) is not None
 
 
-def misdirected_response(http_address: str) -> bytes:
+def wrong_port_response(http_address: str) -> bytes:
     """Return the HTTP error response for a client that connected to the gossip port. The response
     suggests `http_address` if it is not empty.
     """

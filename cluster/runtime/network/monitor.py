@@ -17,7 +17,7 @@ from cluster.config import SECOND
 from cluster.runtime import clock
 from cluster.runtime.network.faults import TransportFaults
 from cluster.runtime.network.peer_link import PeerLink
-from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.stream import FramedStream
 
 KEEPALIVE_INTERVAL_S: Final = 0.5
@@ -44,7 +44,7 @@ class LinkMonitor:
         peer_by_stream: dict[FramedStream, PeerLink | None],
         greeting: Callable[[], bytes],
         faults: TransportFaults,
-        reachability: Reachability,
+        reachability: ReachabilityDetector,
     ) -> None:
         self._peer_by_stream = peer_by_stream
         self._greeting = greeting
@@ -54,7 +54,7 @@ class LinkMonitor:
         self._check_due = 0
         self._check_timer: asyncio.TimerHandle | None = None
 
-    def watch(self, stream: FramedStream, peer: PeerLink) -> None:
+    def watch_connection(self, stream: FramedStream, peer: PeerLink) -> None:
         """Assign a connection to a peer, and start the periodic check if it is not running yet."""
         self._peer_by_stream[stream] = peer
         stream.keep_alive()
@@ -93,7 +93,7 @@ class LinkMonitor:
         """Report a connection's traffic since the last check to the `Reachability` detector."""
         if peer.heard:
             peer.heard = False
-            self._reachability.tcp_received(peer.name, now)
+            self._reachability.record_tcp_received(peer.name, now)
         if stream.largest_write <= LARGE_BYTES or (queue := stream.send_queue()) is None:
             return
         segment_bytes = min(stream.largest_write, queue.segment_bytes_max)
@@ -105,4 +105,4 @@ class LinkMonitor:
             self._reachability.write_stalled(peer.name, segment_bytes, stream.opened, now)
         elif not queue.unacknowledged_bytes:
             stream.largest_write = 0
-            self._reachability.write_delivered(peer.name, segment_bytes)
+            self._reachability.record_delivered_write(peer.name, segment_bytes)

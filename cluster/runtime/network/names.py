@@ -19,12 +19,12 @@ from cluster.inputs import NamesChanged
 from cluster.runtime.network.addresses import (
     BindError,
     format_address,
-    is_local,
     is_loopback,
+    is_loopback_or_link_local,
     is_wildcard,
     parse_address,
     resolve_all,
-    split_name,
+    split_host_port,
 )
 from cluster.values.members import Address
 
@@ -50,7 +50,7 @@ class Names(Struct, frozen=True):
     """Whether the node listens only on IPv4."""
 
     @property
-    def numeric(self) -> bool:
+    def all_numeric(self) -> bool:
         """Whether all addresses are numeric, so that no DNS lookup is needed."""
         return all(
             parse_address(address) for address in (self.gossip, self.http_address, *self.seeds)
@@ -75,23 +75,25 @@ class Names(Struct, frozen=True):
         """
         resolved = resolve_all(name)
 
-        def rank(address: Address) -> tuple[bool, bool]:
+        def preference_key(address: Address) -> tuple[bool, bool]:
             host, _ = parse_address(address) or ("", 0)
-            return is_local(host), self.ipv4 and ":" in host
+            return is_loopback_or_link_local(host), self.ipv4 and ":" in host
 
-        return Address(known) if known in resolved else min(resolved, key=rank, default=None)
+        return (
+            Address(known) if known in resolved else min(resolved, key=preference_key, default=None)
+        )
 
-    def describe_unreachable(self, found: NamesChanged) -> str:
+    def describe_unreachable(self, resolved: NamesChanged) -> str:
         """Return an error message if the node's own name resolves to an address that peers cannot
         reach.
 
         Return "" if there is no such problem.
         """
-        host, _ = split_name(self.gossip) or ("", 0)
-        endpoint = parse_address(found.gossip)
+        host, _ = split_host_port(self.gossip) or ("", 0)
+        endpoint = parse_address(resolved.gossip)
         if not self.exposed or host == "localhost" or parse_address(self.gossip) is not None:
             return ""
-        if endpoint is None or not is_local(endpoint[0]):
+        if endpoint is None or not is_loopback_or_link_local(endpoint[0]):
             return ""
         advice = (
             f"Map {host} to its network address in /etc/hosts, or pass that address to --advertise"
@@ -113,11 +115,11 @@ def advertised_names(
     with the same host as the gossip address. This doesn't apply if `advertise_http` is set or the
     API listens on loopback.
     """
-    _, gossip_port = split_name(gossip) or ("", 0)
-    http_host, http_port = split_name(http_address) or ("", 0)
+    _, gossip_port = split_host_port(gossip) or ("", 0)
+    http_host, http_port = split_host_port(http_address) or ("", 0)
     advertised = _with_port(advertise, gossip_port) if advertise else gossip
-    host, _ = split_name(advertised) or ("", 0)
-    bound_host, _ = split_name(gossip) or ("", 0)
+    host, _ = split_host_port(advertised) or ("", 0)
+    bound_host, _ = split_host_port(gossip) or ("", 0)
     exposed, ipv4 = not is_loopback(bound_host), ":" not in bound_host
     if advertise_http:
         return Names(advertised, _with_port(advertise_http, http_port), seeds, exposed, ipv4)
@@ -127,7 +129,7 @@ def advertised_names(
 
 
 def _with_port(address: str, port: int) -> str:
-    host, given_port = split_name(address) or ("", 0)
+    host, given_port = split_host_port(address) or ("", 0)
     return format_address(host, given_port or port)
 
 
@@ -142,7 +144,7 @@ async def _resolve_in_thread(
     loop = asyncio.get_running_loop()
     future: asyncio.Future[NamesChanged | None] = loop.create_future()
 
-    def complete(resolved: NamesChanged | None, error: Exception | None) -> None:
+    def set_future_result(resolved: NamesChanged | None, error: Exception | None) -> None:
         if future.done():
             return
         if error is None:
@@ -157,7 +159,7 @@ async def _resolve_in_thread(
         except Exception as raised:
             error = raised
         with suppress(RuntimeError):  # The event loop is closed.
-            loop.call_soon_threadsafe(complete, resolved, error)
+            loop.call_soon_threadsafe(set_future_result, resolved, error)
 
     Thread(target=resolve, name="names", daemon=True).start()
     return await future
@@ -168,7 +170,7 @@ async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> Na
 
     Raise `BindError` after `OWN_NAME_TIMEOUT_S`, or if peers could not reach the result.
     """
-    if names.numeric and (numeric_addresses := names.resolve()) is not None:
+    if names.all_numeric and (numeric_addresses := names.resolve()) is not None:
         return numeric_addresses
     loop = asyncio.get_running_loop()
     deadline = loop.time() + OWN_NAME_TIMEOUT_S
@@ -190,7 +192,7 @@ async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> Na
     return resolved
 
 
-async def follow_names(
+async def watch_dns_changes(
     names: Names, known: NamesChanged, on_change: Callable[[NamesChanged], None]
 ) -> None:
     """Resolve the names periodically until cancelled, and call `on_change` when the result changes."""

@@ -62,7 +62,7 @@ class PeerLink:
             old, self.dialled = self.dialled, stream
         else:
             old, self.accepted = self.accepted, stream
-        self._choose()
+        self._choose_active_stream()
         return old
 
     def remove(self, stream: FramedStream) -> bool:
@@ -73,25 +73,25 @@ class PeerLink:
             self.accepted = None
         else:
             return False
-        self._choose()
+        self._choose_active_stream()
         return self.stream is None
 
-    def spare(self) -> FramedStream | None:
+    def redundant_stream(self) -> FramedStream | None:
         """Return the outgoing connection to this peer if it is no longer needed, or None otherwise.
         It isn't needed if there is also an incoming connection, and both nodes prefer that one.
         """
         return self.dialled if self.accepted is not None and not self._dials_first else None
 
-    def close_spare_when_idle(self) -> None:
-        if (spare := self.spare()) is not None:
-            asyncio.get_running_loop().call_later(IDLE_S, self._close_spare, spare)
+    def close_redundant_when_idle(self) -> None:
+        if (spare := self.redundant_stream()) is not None:
+            asyncio.get_running_loop().call_later(IDLE_S, self._close_redundant, spare)
 
-    def _close_spare(self, stream: FramedStream) -> None:
-        if stream.closed or self.spare() is not stream:
+    def _close_redundant(self, stream: FramedStream) -> None:
+        if stream.closed or self.redundant_stream() is not stream:
             return
         if stream.used:
             stream.used = False
-            self.close_spare_when_idle()
+            self.close_redundant_when_idle()
         else:
             stream.close()
 
@@ -103,15 +103,15 @@ class PeerLink:
         self._queued_bytes += len(framed)
         return True
 
-    def take_queue(self, name: NodeId = NOBODY) -> list[bytes]:
-        """Empty the queue, and return its frames. If `name` is given, omit the frames that are
+    def take_queued_frames(self, recipient: NodeId = NOBODY) -> list[bytes]:
+        """Empty the queue, and return its frames. If `recipient` is given, omit the frames that are
         meant for another node.
         """
         queue, self.queue = self.queue, []
         self._queued_bytes = 0
-        return [framed for framed, to in queue if not name or to in (name, NOBODY)]
+        return [framed for framed, to in queue if not recipient or to in (recipient, NOBODY)]
 
-    def _choose(self) -> None:
+    def _choose_active_stream(self) -> None:
         first, second = self.dialled, self.accepted
         if not self._dials_first:
             first, second = second, first

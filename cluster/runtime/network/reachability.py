@@ -33,7 +33,7 @@ PATHS_MAX: Final = 4_096
 
 
 @dataclass(slots=True)
-class _Failures:
+class _FailureStreak:
     """A series of consecutive failures of the same kind."""
 
     count: int = 0
@@ -55,13 +55,13 @@ class _Failures:
 
 
 @dataclass(slots=True)
-class _Path:
+class _PathFailures:
     """The recent TCP and UDP failures on the network path to one peer."""
 
     address: Address
-    tcp: _Failures = field(default_factory=_Failures)
-    udp: _Failures = field(default_factory=_Failures)
-    stalls: _Failures = field(default_factory=_Failures)
+    tcp: _FailureStreak = field(default_factory=_FailureStreak)
+    udp: _FailureStreak = field(default_factory=_FailureStreak)
+    stalls: _FailureStreak = field(default_factory=_FailureStreak)
     tcp_error: str = ""
     stalled_bytes: int = 0
     """Size of the smallest segment that stalled in the current series."""
@@ -72,21 +72,21 @@ class _Path:
     """A datagram arrived since the last TCP failure."""
 
 
-class Reachability:
+class ReachabilityDetector:
     """Detects network problems between this node and the peers that it probes. The problems are
     blocked TCP, blocked UDP, and packets that exceed the path's MTU.
     """
 
     def __init__(self) -> None:
-        self._paths: dict[NodeId, _Path] = {}
+        self._paths: dict[NodeId, _PathFailures] = {}
 
-    def probe_sent(self, peer: NodeId, address: Address) -> None:
+    def record_probe_sent(self, peer: NodeId, address: Address) -> None:
         """Record that a UDP probe was sent to a peer and awaits a response."""
         path = self._paths.get(peer)
         if path is None or path.address != address:
             if len(self._paths) >= PATHS_MAX:
                 del self._paths[next(iter(self._paths))]
-            path = self._paths[peer] = _Path(address)
+            path = self._paths[peer] = _PathFailures(address)
         path.unanswered_probes += 1
         path.probe_pending = True
         if path.unanswered_probes > SILENT_PROBES:
@@ -103,7 +103,7 @@ class Reachability:
         path.unanswered_probes, path.probe_pending, path.datagram_seen = 0, False, True
         return path.address
 
-    def tcp_received(self, peer: NodeId, now: int) -> None:
+    def record_tcp_received(self, peer: NodeId, now: int) -> None:
         """Record that the peer has recently sent something over TCP."""
         if (path := self._paths.get(peer)) is not None:
             path.tcp.clear()
@@ -111,7 +111,7 @@ class Reachability:
                 path.probe_pending = False
                 path.udp.add(now)
 
-    def tcp_failed(self, peer: NodeId, error: str, now: int) -> None:
+    def record_tcp_failure(self, peer: NodeId, error: str, now: int) -> None:
         """Record that a TCP connection to a peer could not be established, or closed before the
         peer responded.
         """
@@ -136,17 +136,17 @@ class Reachability:
         if path.stalls.count == 1 or segment_bytes < path.stalled_bytes:
             path.stalled_bytes = segment_bytes
 
-    def write_delivered(self, peer: NodeId, segment_bytes: int) -> None:
+    def record_delivered_write(self, peer: NodeId, segment_bytes: int) -> None:
         """Record that the peer's kernel has acknowledged a segment of this size."""
         path = self._paths.get(peer)
         if path is not None and segment_bytes >= path.stalled_bytes:
             path.stalls.clear()
 
-    def problems(self, now: int) -> tuple[PathProblem, ...]:
+    def path_problems(self, now: int) -> tuple[PathProblem, ...]:
         """Return the detected network path problems, sorted by peer name."""
         problems: list[PathProblem] = []
         for peer, path in self._paths.items():
-            series: tuple[tuple[PathProblemKind, _Failures, int, str, int], ...] = (
+            series: tuple[tuple[PathProblemKind, _FailureStreak, int, str, int], ...] = (
                 ("tcp-blocked", path.tcp, TCP_FAILURES_MIN, path.tcp_error, 0),
                 ("udp-blocked", path.udp, UDP_FAILURES_MIN, "", 0),
                 ("mtu-too-small", path.stalls, STALLS_MIN, "", path.stalled_bytes),

@@ -27,7 +27,7 @@ COMPOUNDED: Final = frozenset(
 """The kinds of messages that a node sends in a `Compound`."""
 
 
-class SentBytes:
+class SentByteCounters:
     """Counters of the encoded bytes sent on one channel, by message type.
 
     Bytes are counted during encoding, so the totals don't depend on tracing, and they include

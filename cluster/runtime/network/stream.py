@@ -20,11 +20,11 @@ from cluster.runtime.network.receivers import (
     NO_SECRET_HERE,
     CodedDetail,
 )
-from cluster.runtime.network.sent_bytes import SentBytes
+from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.tcp_socket import (
-    SendQueue,
+    SendQueueState,
     enable_keepalive,
-    endpoint,
+    endpoint_address,
     read_send_queue,
 )
 from cluster.values.members import NOBODY
@@ -37,7 +37,10 @@ from cluster.wire import (
 )
 
 if TYPE_CHECKING:
-    from cluster.encryption import Keyring, LinkSeal  # Importing it adds 30 ms to startup.
+    from cluster.encryption import (
+        Keyring,  # Importing it adds 30 ms to startup.
+        StreamCipher,  # Importing it adds 30 ms to startup.
+    )
 
 
 BACKLOG_BYTES_MAX: Final = 32 * 1_048_576
@@ -68,18 +71,18 @@ class FramedStream(asyncio.Protocol):
         reader: FrameReader,
         on_accepted: Callable[[FramedStream], None] | None = None,
         keyring: Keyring | None = None,
-        sent_bytes: SentBytes | None = None,
+        sent_bytes: SentByteCounters | None = None,
         http_response: bytes = b"",
     ) -> None:
         self.reader = reader
         self._http_response = http_response
         """The response for an HTTP client. Empty once the other end is known not to be one."""
         self._misdirected = False
-        self._sent = sent_bytes or SentBytes()
+        self._sent = sent_bytes or SentByteCounters()
         self.greeted: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         """Resolves when the encryption handshake finishes, or on connect if there is no secret."""
         self._keyring = keyring
-        self._seal: LinkSeal | None = None
+        self._seal: StreamCipher | None = None
         self.source = ""
         """The remote address of the socket."""
         self.peer_name = NOBODY
@@ -130,15 +133,15 @@ class FramedStream(asyncio.Protocol):
         transport = self._transport
         if transport is None:
             return False
-        local = endpoint(transport, "sockname")
-        return local is not None and local == endpoint(transport, "peername")
+        local = endpoint_address(transport, "sockname")
+        return local is not None and local == endpoint_address(transport, "peername")
 
     def keep_alive(self) -> None:
         """Enable TCP keepalive, so that the kernel closes an idle connection if the network fails."""
         if self._transport is not None:
             enable_keepalive(self._transport)
 
-    def send_queue(self) -> SendQueue | None:
+    def send_queue(self) -> SendQueueState | None:
         """Return the state of the kernel's send queue, if it is available."""
         return None if self._transport is None else read_send_queue(self._transport)
 
@@ -232,12 +235,12 @@ class FramedStream(asyncio.Protocol):
         if transport is None or self.closed or not self._out or transport.is_closing():
             self._out.clear()
             return
-        if self._seal is not None and not self._seal.ready:
+        if self._seal is not None and not self._seal.can_send:
             return  # `data_received` flushes when the handshake completes.
         data = self._sent.frames(self._out, compound=self.compound)
         self._out.clear()
         if self._seal is not None:
-            data = self._seal.seal(data)
+            data = self._seal.encrypt(data)
         self.used = True
         if len(data) > self.largest_write:
             self.largest_write = len(data)
@@ -254,14 +257,14 @@ class FramedStream(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
         self.opened = clock.now()
-        remote = endpoint(transport, "peername")
+        remote = endpoint_address(transport, "peername")
         self.source = format_address(*remote) if remote else ""
         if self._keyring is None:
             self.greeted.set_result(None)
         else:
             self._seal = self._keyring.link(self._write_greeting, dialled=self._on_accepted is None)
             self._seal.begin()
-            if self._seal.ready:
+            if self._seal.can_send:
                 self.greeted.set_result(None)
         if self._on_accepted is not None:
             self._on_accepted(self)
@@ -312,7 +315,7 @@ class FramedStream(asyncio.Protocol):
         assert seal is not None
         plain = seal.open(data)
         frames = self._deframer.feed(plain) if plain else []
-        if seal.ready and not self.greeted.done():
+        if seal.can_send and not self.greeted.done():
             self.greeted.set_result(None)
             self._flush()
         return frames

@@ -24,7 +24,7 @@ _TCP_INFO: Final = struct.Struct("=2xB13xI")
 """`tcpi_retransmits` and `tcpi_snd_mss` of Linux's `struct tcp_info`."""
 
 
-class SendQueue(NamedTuple):
+class SendQueueState(NamedTuple):
     """The state of the kernel's send queue of one connection."""
 
     unacknowledged_bytes: int
@@ -33,7 +33,7 @@ class SendQueue(NamedTuple):
     segment_bytes_max: int
 
 
-def endpoint(
+def endpoint_address(
     transport: asyncio.BaseTransport, which: Literal["sockname", "peername"]
 ) -> tuple[str, int] | None:
     """Return the host and port of one end of a connection, or None if the connection is gone."""
@@ -57,7 +57,7 @@ def enable_keepalive(transport: asyncio.BaseTransport) -> None:
                     connection.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
-def read_send_queue(transport: asyncio.BaseTransport) -> SendQueue | None:
+def read_send_queue(transport: asyncio.BaseTransport) -> SendQueueState | None:
     """Return the state of the send queue, or None if the connection is gone or the system is not Linux."""
     if sys.platform != "linux" or transport.is_closing():
         return None
@@ -65,5 +65,5 @@ def read_send_queue(transport: asyncio.BaseTransport) -> SendQueue | None:
         if (connection := transport.get_extra_info("socket")) is not None:
             info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TCP_INFO.size)
             queued = fcntl.ioctl(connection.fileno(), termios.TIOCOUTQ, bytes(4))
-            return SendQueue(int.from_bytes(queued, sys.byteorder), *_TCP_INFO.unpack(info))
+            return SendQueueState(int.from_bytes(queued, sys.byteorder), *_TCP_INFO.unpack(info))
     return None

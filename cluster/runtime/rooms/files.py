@@ -48,7 +48,7 @@ TOO_LONG_S: Final = 0.5
 """Seconds after which a callback is interrupted by an exception."""
 
 
-class TimeLimit:
+class CallbackTimeLimit:
     """A time limit for room callbacks. It uses SIGALRM, so create only one, in the main thread."""
 
     def __init__(self) -> None:
@@ -75,7 +75,7 @@ def load_rooms(path: Path, run: Run = lambda method: method()) -> None:
     """
     log = LoggedOutput()
     with redirect_stdout(log):
-        kinds = load_kinds(path, read_source(path), run, lambda line: log.write(f"{line}\n"))
+        kinds = load_room_types(path, read_source(path), run, lambda line: log.write(f"{line}\n"))
     BEHAVIOURS.update(kinds)
 
 
@@ -91,12 +91,12 @@ def read_source(path: Path) -> bytes:
             error.strerror or "cannot read the file",
             kind="rooms-too-large" if too_large else "rooms-unreadable",
         ) from None
-    if not _is_text(source):
+    if not _is_decodable(source):
         raise RoomFileError("the file is not UTF-8; save it with UTF-8 encoding", kind="not-utf-8")
     return source
 
 
-def load_kinds(
+def load_room_types(
     path: Path, source: bytes, run: Run, report: Callable[[str], object]
 ) -> dict[str, JsonBehaviour]:
     """Import `source` as the file at `path`, and return its room types by name.
@@ -135,7 +135,7 @@ def load_kinds(
     return behaviours
 
 
-def _is_text(source: bytes) -> bool:
+def _is_decodable(source: bytes) -> bool:
     """Return whether Python can decode the source. Some Windows editors and shells write UTF-16."""
     try:
         return "\0" not in decode_source(source)

@@ -21,7 +21,7 @@ import msgspec
 
 from cluster.effects import Response
 from cluster.inputs import Requested, RequestId
-from cluster.rooms.execution import WorkerBehaviour, invalid_result
+from cluster.rooms.execution import WorkerBehaviour, undecodable_job_result
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.runtime.node_log import LOG
 from cluster.runtime.process import READY_WITHIN_S
@@ -74,7 +74,7 @@ class RoomHost:
         result: JobResult | None = None
         try:
             while True:
-                response = await _report(driver, WorkerReport(result))
+                response = await _send_worker_report(driver, WorkerReport(result))
                 if isinstance(response, RoomJob):
                     result = await self._serve_job(driver, response)
                 elif isinstance(response, WorkerNotice):
@@ -94,7 +94,7 @@ class RoomHost:
         if result.failure != "fatal":
             return result
         LOG.warning("rooms: %s failed in %s: %s", job.context.room, job.callback, result.detail)
-        await _report(driver, WorkerReport(result, ready=False))
+        await _send_worker_report(driver, WorkerReport(result, ready=False))
         await self._replace_worker(driver)
         return None
 
@@ -102,11 +102,11 @@ class RoomHost:
         try:
             return decode_result(await self._worker.exchange(_encode(job), KILL_AFTER_S))
         except WorkerError as error:
-            return failed("fatal", await self._kill_after(error))
+            return failed("fatal", await self._kill_failed_worker(error))
         except UNDECODABLE as error:
-            return invalid_result(error)
+            return undecodable_job_result(error)
 
-    async def _kill_after(self, error: WorkerError) -> str:
+    async def _kill_failed_worker(self, error: WorkerError) -> str:
         """Kill the worker, and return a description of its failure."""
         exit_text = await self._worker.kill()
         return exit_text if error.kind == "exited" else str(error)
@@ -124,12 +124,12 @@ class RoomHost:
                 last_error = str(error) or error.kind
             else:
                 break
-            await _report(driver, WorkerReport(ready=False, error=last_error))
+            await _send_worker_report(driver, WorkerReport(ready=False, error=last_error))
             await asyncio.sleep(pause_s)
             pause_s = min(2 * pause_s, RETRY_MAX_S)
         if last_error:
             LOG.warning("rooms: the worker is running again")
-            await _report(driver, WorkerReport(ready=False))
+            await _send_worker_report(driver, WorkerReport(ready=False))
 
     async def _start_worker(self) -> LoadResponse:
         await self._worker.kill()
@@ -147,7 +147,7 @@ class RoomHost:
             response = msgspec.msgpack.decode(encoded, type=LoadResponse)
         except WorkerError as error:
             kind = "rooms-timed-out" if error.kind == "timeout" else "worker-failed"
-            detail = f"the import did not finish: {await self._kill_after(error)}"
+            detail = f"the import did not finish: {await self._kill_failed_worker(error)}"
             raise RoomFileError(detail, kind=kind) from None
         except UNDECODABLE as error:
             raise RoomFileError(f"invalid response: {error}", kind="worker-failed") from None
@@ -156,7 +156,7 @@ class RoomHost:
         return response
 
 
-class _Response:
+class _ResponseReceiver:
     """Receives the node's response when the worker returns a result or requests a job. This class
     has less overhead than `Driver.request`.
     """
@@ -169,7 +169,7 @@ class _Response:
             self.future.set_result(response)
 
 
-def _report(driver: Driver, report: WorkerReport) -> asyncio.Future[Response]:
-    response = _Response()
+def _send_worker_report(driver: Driver, report: WorkerReport) -> asyncio.Future[Response]:
+    response = _ResponseReceiver()
     driver.ask([Requested(driver.next_request(), report)], response)
     return response.future

@@ -23,16 +23,16 @@ from typing import BinaryIO, Final
 import msgspec
 from msgspec import Struct
 
-from cluster.rooms.execution import execute
+from cluster.rooms.execution import run_job_encoded
 from cluster.rooms.json_room import JsonBehaviour
 from cluster.runtime.rooms.files import (
+    CallbackTimeLimit,
     RoomFileError,
     RoomFileErrorKind,
-    TimeLimit,
-    load_kinds,
+    load_room_types,
     read_source,
 )
-from cluster.runtime.system import limit_resource
+from cluster.runtime.system import lower_soft_limit
 from cluster.values.room_jobs import RoomJob, printable
 
 FRAME_HEADER: Final = struct.Struct("!I")
@@ -76,13 +76,13 @@ def main() -> None:
         decoder = msgspec.msgpack.Decoder(RoomJob)
         while True:
             job = decoder.decode(_read_frame(requests))
-            respond(execute(kinds[job.kind], job))
+            respond(run_job_encoded(kinds[job.kind], job))
 
 
 def _limit_resources() -> None:
     """Limit memory and disable core dumps, as far as the system allows."""
-    limit_resource(resource.RLIMIT_DATA, MEMORY_BYTES_MAX)
-    limit_resource(resource.RLIMIT_CORE, 0)
+    lower_soft_limit(resource.RLIMIT_DATA, MEMORY_BYTES_MAX)
+    lower_soft_limit(resource.RLIMIT_CORE, 0)
     with suppress(OSError):  # If the machine runs out of memory, Linux kills the worker first.
         Path("/proc/self/oom_score_adj").write_text("1000")
 
@@ -99,14 +99,14 @@ def _load(request: LoadRequest) -> tuple[LoadResponse, dict[str, JsonBehaviour]]
     path = Path(os.fsdecode(request.path))
     try:
         source = read_source(path) if request.source is None else request.source
-        kinds = load_kinds(path, source, TimeLimit().run, _report)
+        kinds = load_room_types(path, source, CallbackTimeLimit().run, _log_line)
     except RoomFileError as error:
         kind = "rooms-raised" if error.kind == "other" else error.kind
         return LoadResponse(error=kind, detail=printable(str(error)[:LOAD_ERROR_CHARS_MAX])), {}
     return LoadResponse(source, tuple(kinds)), kinds
 
 
-def _report(line: str) -> None:
+def _log_line(line: str) -> None:
     with suppress(OSError):
         os.write(2, f"{printable(line)}\n".encode())
 

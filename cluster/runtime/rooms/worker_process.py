@@ -54,7 +54,7 @@ class WorkerProcess(asyncio.Protocol):
         self._buffer = bytearray()
         self._response: asyncio.Future[bytes] = self._loop.create_future()
         self._deadline: asyncio.TimerHandle | None = None
-        self._output: _OutputLog | None = None
+        self._output: _PipeLogger | None = None
         self.is_connected = False
 
     async def start(self, timeout_s: float) -> None:
@@ -92,7 +92,7 @@ class WorkerProcess(asyncio.Protocol):
         )
         self._children.append(worker)
         assert worker.stdout is not None
-        self._output = _OutputLog(self._resources.enter_context(worker.stdout).fileno())
+        self._output = _PipeLogger(self._resources.enter_context(worker.stdout).fileno())
 
     async def exchange(self, payload: bytes, timeout_s: float) -> bytes:
         """Send a frame and return the response. Raises `WorkerError`."""
@@ -166,7 +166,7 @@ class WorkerProcess(asyncio.Protocol):
         return f"the worker was terminated by signal {-status} ({signal.strsignal(-status)})"
 
 
-class _OutputLog:
+class _PipeLogger:
     """Copies the lines from a pipe to the node's log, at a bounded rate."""
 
     def __init__(self, descriptor: int) -> None:
@@ -176,15 +176,15 @@ class _OutputLog:
         self._period_end = 0.0
         self._lines = 0
         os.set_blocking(descriptor, False)
-        self._pause: asyncio.Handle = self._loop.call_soon(self._listen)
+        self._pause: asyncio.Handle = self._loop.call_soon(self._watch_pipe)
 
-    def _listen(self) -> None:
+    def _watch_pipe(self) -> None:
         self._loop.add_reader(self._descriptor, self._on_readable)
 
     def _on_readable(self) -> None:
         self._loop.remove_reader(self._descriptor)
         if self._read():
-            self._pause = self._loop.call_later(OUTPUT_PAUSE_S, self._listen)
+            self._pause = self._loop.call_later(OUTPUT_PAUSE_S, self._watch_pipe)
 
     def _read(self) -> bool:
         """Log the lines that have arrived. Return False at the end of the output."""

@@ -42,7 +42,7 @@ class StoreError(ClassifiedError[StoreErrorKind]):
     """The data directory cannot be used. The message suggests a fix."""
 
 
-class Identity(Struct, frozen=True):
+class NodeIdentity(Struct, frozen=True):
     """The identity of the node that owns a data directory. It includes the node's name, its cluster
     and its boot epoch, which is a number that increases at every start.
     """
@@ -140,12 +140,12 @@ def describe_lock_conflict(path: Path) -> str:
     return ""
 
 
-def _in_use_message(path: Path, owner: str) -> str:
+def _in_use_message(path: Path, owner_pid: str) -> str:
     alternative = "give this node its own name and --data directory"
-    return f"{path} is in use by process {owner}. Stop that node first, or {alternative}."
+    return f"{path} is in use by process {owner_pid}. Stop that node first, or {alternative}."
 
 
-def claim_directory(path: Path, expected: Identity, wall_ms: int) -> Identity:
+def claim_directory(path: Path, expected: NodeIdentity, wall_ms: int) -> NodeIdentity:
     """Verify that the directory belongs to the node `expected`, and persist a new boot epoch.
 
     The epoch increases even if the system clock was set back. It is at least the Unix time in
@@ -154,7 +154,7 @@ def claim_directory(path: Path, expected: Identity, wall_ms: int) -> Identity:
     (dots).
 
     If the disk was lost and the clock was also set back, the node learns of its higher epoch from
-    its peers and exits. `raise_epoch` then allows the next boot to succeed.
+    its peers and exits. `persist_boot_epoch` then allows the next boot to succeed.
     """
     stored = _read_identity(path)
     if (path / OLDER_COPY_FILE).exists():
@@ -173,7 +173,7 @@ def claim_directory(path: Path, expected: Identity, wall_ms: int) -> Identity:
     return identity
 
 
-def raise_epoch(path: Path, identity: Identity, epoch: int) -> None:
+def persist_boot_epoch(path: Path, identity: NodeIdentity, epoch: int) -> None:
     """Persist `epoch` so that the next boot uses a higher one.
 
     A write error is ignored, because the node's peers will report the epoch again.
@@ -182,7 +182,7 @@ def raise_epoch(path: Path, identity: Identity, epoch: int) -> None:
         _write_identity(path, replace(identity, epoch=epoch))
 
 
-def mark_older_copy(path: Path) -> None:
+def mark_stale_copy(path: Path) -> None:
     """Mark the directory as a stale copy, so that `claim_directory` rejects it.
 
     A write error is ignored, because the node's peers will detect the stale copy again.
@@ -191,7 +191,7 @@ def mark_older_copy(path: Path) -> None:
         (path / OLDER_COPY_FILE).touch()
 
 
-def unmark_older_copy(path: Path) -> None:
+def unmark_stale_copy(path: Path) -> None:
     """Remove the marker that identifies the directory as a stale copy. If the removal fails,
     `claim_directory` continues to reject the directory.
     """
@@ -199,10 +199,10 @@ def unmark_older_copy(path: Path) -> None:
         (path / OLDER_COPY_FILE).unlink()
 
 
-def _read_identity(path: Path) -> Identity | None:
+def _read_identity(path: Path) -> NodeIdentity | None:
     try:
         data = read_file(path / IDENTITY_FILE, METADATA_FILE_BYTES_MAX)
-        return msgspec.json.decode(data, type=Identity)
+        return msgspec.json.decode(data, type=NodeIdentity)
     except FileNotFoundError:
         return None
     except InputLimitError as error:
@@ -218,7 +218,7 @@ def _read_identity(path: Path) -> Identity | None:
         ) from None
 
 
-def _check_identity(path: Path, expected: Identity, stored: Identity) -> None:
+def _check_identity(path: Path, expected: NodeIdentity, stored: NodeIdentity) -> None:
     if stored.name != expected.name:
         raise StoreError(
             f"{path} belongs to node {stored.name}, not {expected.name}. Choose another --data "
@@ -247,7 +247,7 @@ def _check_identity(path: Path, expected: Identity, stored: Identity) -> None:
         )
 
 
-def _write_identity(path: Path, identity: Identity) -> None:
+def _write_identity(path: Path, identity: NodeIdentity) -> None:
     """Replace the identity file atomically, so that a crash leaves either the old or the new file."""
     target = path / IDENTITY_FILE
     temp_path = target.with_suffix(".new")

@@ -47,16 +47,17 @@ class DiskHealth:
         """
         self._probed_at = 0
 
-    def commit_succeeded(self, written: int) -> None:
+    def record_commit_success(self, size_bytes: int) -> None:
         if self._write_error and (
-            written >= self._refused_bytes or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
+            size_bytes >= self._refused_bytes
+            or clock.now() - self._refused_at > WRITE_ERROR_EXPIRY_US
         ):
             self._write_error, self._refused_bytes = "", 0
 
-    def commit_failed(self, written: int, reason: str) -> None:
+    def record_commit_failure(self, size_bytes: int, reason: str) -> None:
         if reason not in (self._disk_full_error, self._missing_file_error):
             self._write_error, self._refused_at = reason, clock.now()
-            self._refused_bytes = max(self._refused_bytes, written, 1)
+            self._refused_bytes = max(self._refused_bytes, size_bytes, 1)
 
     def describe(self, error: Exception) -> str:
         """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
@@ -74,7 +75,7 @@ class DiskHealth:
             return True  # A missing directory is reported separately.
         return disk.f_bavail * disk.f_frsize >= FULL_BYTES
 
-    def check_data_file(self) -> str:
+    def missing_file_error(self) -> str:
         """Check that the open data file still exists at its path. Return an error message if it
         doesn't, or "" otherwise.
 
@@ -100,7 +101,7 @@ class DiskHealth:
         rejected write until an equally large write succeeds. Small writes may succeed meanwhile.
         """
         if clock.now() - self._file_checked_at > FILE_CHECK_INTERVAL_US:
-            self.check_data_file()
+            self.missing_file_error()
         if self._missing_file_error:
             return self._missing_file_error
         if self._disk_full_error and self._has_space():
@@ -108,7 +109,7 @@ class DiskHealth:
         quiet_since = max(self._refused_at, self._probed_at)
         if self._write_error and clock.now() - quiet_since > PROBE_US:
             self._probed_at = clock.now()
-            threading.Thread(target=self._probe, name="probe", daemon=True).start()
+            threading.Thread(target=self._try_test_write, name="probe", daemon=True).start()
         return self._disk_full_error or self._write_error
 
     @property
@@ -123,7 +124,7 @@ class DiskHealth:
             return DIRECTORY_GONE
         return DISK_FULL if self.is_full else re.sub(r"^mdb_\w+: ", "", self._write_error)
 
-    def _probe(self) -> None:
+    def _try_test_write(self) -> None:
         """Test whether the disk now accepts a write as large as the one that failed.
 
         This method runs in its own thread. The test is needed to clear the error, because the

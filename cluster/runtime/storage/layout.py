@@ -56,7 +56,7 @@ def strip_checksum(stored: bytes) -> bytes | None:
     return blob if stored[:CHECKSUM_BYTES] == crc32(blob).to_bytes(CHECKSUM_BYTES, "big") else None
 
 
-def read_record(stored: bytes) -> StoredRecord | None:
+def decode_record(stored: bytes) -> StoredRecord | None:
     """Decode a stored record, or return None if it is corrupt."""
     blob = strip_checksum(stored)
     try:

@@ -31,11 +31,11 @@ from cluster.inputs import CorruptionKind
 from cluster.runtime import clock
 from cluster.runtime.storage.data_file import classify_lmdb_error, open_environment
 from cluster.runtime.storage.datadir import (
-    Identity,
+    NodeIdentity,
     claim_directory,
     lock_directory,
-    mark_older_copy,
-    raise_epoch,
+    mark_stale_copy,
+    persist_boot_epoch,
 )
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.layout import (
@@ -44,16 +44,16 @@ from cluster.runtime.storage.layout import (
     StoredRecord,
     Table,
     add_checksum,
+    decode_record,
     encode,
     hint_key,
     meta_key,
     read_hint,
-    read_record,
     record_key,
     strip_checksum,
 )
 from cluster.values.members import NodeId
-from cluster.values.versions import EMPTY, Record, leaf_range
+from cluster.values.versions import EMPTY, Record, merkle_leaf_range
 
 CACHE_RECORDS_MAX: Final = 16_384
 """Maximum number of records in the cache. The cache is cleared when it is full."""
@@ -64,7 +64,7 @@ NOT_QUEUED: Final = StoredRecord(b"", Record(EMPTY))
 """Sentinel that means that no write is queued for a key. Compare it by identity."""
 
 
-class Batch:
+class WriteBatch:
     """A group of writes that are committed in one transaction."""
 
     __slots__ = ("gained", "hints", "meta", "records", "tokens", "took_s", "written")
@@ -114,10 +114,10 @@ class Store:
         self._lock = lock_directory(path)
         try:
             self.identity = claim_directory(
-                path, Identity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
+                path, NodeIdentity(name, cluster, partitions, format=FORMAT), clock.wall_ms()
             )
             self._env, self._records, self._hints, self._meta = open_environment(path)
-            self._counts = self._count_keys(partitions)
+            self._counts = self._count_keys_by_partition(partitions)
         except BaseException:
             # Release the directory lock, regardless of why opening failed.
             os.close(self._lock)
@@ -126,9 +126,9 @@ class Store:
         self._health = DiskHealth(path, self._call_in_loop)
         self._commits = 0
         self.synced_commits = 0
-        """The value of `commits` after the latest durable commit, or 0 before the first. The commit thread sets it."""
-        self._queued = Batch()
-        self._committing: Batch | None = None
+        """The value of `commit_count` after the latest durable commit, or 0 before the first. The commit thread sets it."""
+        self._queued = WriteBatch()
+        self._committing: WriteBatch | None = None
         self._cache: dict[tuple[int, bytes], Record] = {}
         """Cache of recently used records. Reading and verifying a row is a tenth of a quorum read's
         cost.
@@ -153,7 +153,7 @@ class Store:
         """Bytes of keys and values that were committed since the caller last reset this counter."""
         self._corrupt_keys: set[bytes] = set()
         """Database keys of corrupt rows. Each is reported only once until it is rewritten."""
-        self._work: SimpleQueue[Batch | None] = SimpleQueue()
+        self._work: SimpleQueue[WriteBatch | None] = SimpleQueue()
         self._thread = threading.Thread(target=self._commit_forever, name="commit", daemon=True)
 
     def start(
@@ -185,18 +185,18 @@ class Store:
             self._commit_scheduled = True
             call_soon(self._commit)
 
-    def raise_epoch(self, epoch: int) -> None:
+    def record_used_epoch(self, epoch: int) -> None:
         """Record that an earlier boot already used `epoch`, so that the next boot chooses a higher
         epoch.
         """
-        raise_epoch(self._path, self.identity, epoch)
+        persist_boot_epoch(self._path, self.identity, epoch)
 
     def mark_stale(self) -> None:
         """Mark the data directory as a stale copy, so that the node refuses to start from it."""
-        mark_older_copy(self._path)
+        mark_stale_copy(self._path)
 
     @property
-    def commits(self) -> int:
+    def commit_count(self) -> int:
         """Number of commits to the data file across all boots. A stale copy has a lower count."""
         written = self._env.info()["last_txnid"]
         # The count may already include the commit in progress, which is not durable yet.
@@ -218,7 +218,7 @@ class Store:
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""
         if self._thread.is_alive():
-            batch, self._queued = self._queued, Batch()
+            batch, self._queued = self._queued, WriteBatch()
             self._work.put(batch)
             self._work.put(None)
             self._thread.join()
@@ -248,12 +248,12 @@ class Store:
                 case PutMeta(name, blob):
                     batch.meta[meta_key(name)] = blob
                 case DropAll():
-                    self._drop_all(batch)
+                    self._delete_all_data(batch)
         if self._committing is None and not self._commit_scheduled and self._soon is not None:
             self._commit_scheduled = True
             self._soon(self._commit)
 
-    def _drop_all(self, batch: Batch) -> None:
+    def _delete_all_data(self, batch: WriteBatch) -> None:
         """Delete all records and hints synchronously. This happens at boot, when only metadata is
         queued.
         """
@@ -268,7 +268,7 @@ class Store:
             txn.drop(self._hints, delete=False)
         self._counts = dict.fromkeys(self._counts, 0)
 
-    def _put(self, batch: Batch, partition: int, key: bytes, row: StoredRecord | None) -> None:
+    def _put(self, batch: WriteBatch, partition: int, key: bytes, row: StoredRecord | None) -> None:
         seen_partition, seen_key, db_key, exists = self._last_lookup
         if seen_key != key or seen_partition != partition:
             db_key = record_key(partition, key)
@@ -310,14 +310,14 @@ class Store:
         self._commit_scheduled = False
         if not self._queued.tokens:
             return
-        self._committing, self._queued = self._queued, Batch()
+        self._committing, self._queued = self._queued, WriteBatch()
         self._work.put(self._committing)
 
-    def _on_committed(self, batch: Batch) -> None:
+    def _on_committed(self, batch: WriteBatch) -> None:
         self._close_reader()
         self._committing = None
         self.bytes_written += batch.written
-        self._health.commit_succeeded(batch.written)
+        self._health.record_commit_success(batch.written)
         if self._later is not None and len(batch.tokens) >= COMMIT_DELAY_WRITES_MIN:
             self._commit_scheduled = True
             self._later(min(COMMIT_DELAY_FACTOR * batch.took_s, COMMIT_DELAY_MAX_S), self._commit)
@@ -326,10 +326,10 @@ class Store:
         if batch.tokens:
             self._persisted(batch.tokens[-1])
 
-    def _on_commit_failed(self, batch: Batch, reason: str) -> None:
-        self._health.commit_failed(batch.written, reason)
+    def _on_commit_failed(self, batch: WriteBatch, reason: str) -> None:
+        self._health.record_commit_failure(batch.written, reason)
         failed_batches = (batch, self._queued)
-        self._queued = Batch()
+        self._queued = WriteBatch()
         self._committing = None
         self._cache.clear()
         self._last_lookup = _NO_LOOKUP
@@ -340,7 +340,7 @@ class Store:
             for token in failed_batch.tokens:
                 self._refused(token, reason)
 
-    def _grow_map(self, batch: Batch) -> None:
+    def _grow_lmdb_map(self, batch: WriteBatch) -> None:
         # Resize in this thread, not in the commit thread, because no transaction may be open.
         self._close_reader()
         try:
@@ -359,7 +359,7 @@ class Store:
                 self._write(batch)
             except lmdb.MapFullError as error:
                 if self._env.info()["map_size"] < MAP_BYTES_MAX:
-                    self._call_in_loop(self._grow_map, batch)
+                    self._call_in_loop(self._grow_lmdb_map, batch)
                 else:
                     self._call_in_loop(self._on_commit_failed, batch, str(error))
             except (lmdb.Error, OSError) as error:
@@ -377,14 +377,14 @@ class Store:
             # The event loop is closed, so the process is exiting and the result is not needed.
             self._wake = None
 
-    def _write(self, batch: Batch) -> None:
+    def _write(self, batch: WriteBatch) -> None:
         records: Table = {
             db_key: None if row is None else add_checksum(encode(row))
             for db_key, row in batch.records.items()
         }
         meta: Table = {key: None if v is None else add_checksum(v) for key, v in batch.meta.items()}
         tables = ((self._records, records), (self._hints, batch.hints), (self._meta, meta))
-        if error_message := self._health.check_data_file():
+        if error_message := self._health.missing_file_error():
             raise OSError(error_message)
         if not any(table for _, table in tables):
             return
@@ -415,7 +415,7 @@ class Store:
         row = self._pending_row(db_key)
         if row is NOT_QUEUED:
             blob = self._get(db_key)
-            row = None if blob is None else read_record(blob)
+            row = None if blob is None else decode_record(blob)
             if blob is not None and row is None:
                 self._report_corruption(partition, [db_key])
             self._last_lookup = (partition, key, db_key, blob is not None)
@@ -439,7 +439,7 @@ class Store:
         key `after` and has about `bytes_max` bytes.
         """
         prefix = partition.to_bytes(2, "big")
-        first, end = leaf_range(leaf, leaves)
+        first, end = merkle_leaf_range(leaf, leaves)
         try:
             return self._read_page(prefix + first, prefix + end, partition, after, bytes_max)
         except lmdb.Error:
@@ -473,7 +473,7 @@ class Store:
                     next_queued = next(queued, None)
                 elif stored:
                     blob = cursor.value()
-                    row, cost = read_record(blob), len(blob)
+                    row, cost = decode_record(blob), len(blob)
                     if row is None:
                         corrupt_keys.append(db_key)
                     more = cursor.next()
@@ -540,7 +540,7 @@ class Store:
             return b""
         return None if stored is None else strip_checksum(stored) or b""
 
-    def _count_keys(self, partitions: int) -> dict[int, int]:
+    def _count_keys_by_partition(self, partitions: int) -> dict[int, int]:
         counts = dict.fromkeys(range(partitions), 0)
         try:
             with self._env.begin() as txn, txn.cursor(self._records) as cursor:

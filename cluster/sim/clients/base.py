@@ -56,7 +56,7 @@ class SeededNodes(Nodes, Protocol):
     def random(self) -> RandomStreams: ...
 
 
-class TriedOperation(ClientOperation):
+class RetryableOperation(ClientOperation):
     """An operation that can be attempted on several nodes."""
 
     repeatable: bool = True
@@ -76,7 +76,7 @@ class NoResponse(Struct, frozen=True):
     kind: Literal["refused", "timeout", "closed"]
 
 
-Tried = TypeVar("Tried", bound=TriedOperation)
+Tried = TypeVar("Tried", bound=RetryableOperation)
 
 
 class Clients(Generic[Tried]):
@@ -159,22 +159,22 @@ class Clients(Generic[Tried]):
             should_retry = operation.tries < self.tries_max and may_repeat and not self.stopped
             if operation.outcome != "ok" and should_retry:
                 if pause_us := self.pause_us(rng, operation):
-                    self.nodes.after(pause_us, next_try)
+                    self.nodes.after(pause_us, try_next_node)
                 else:
-                    next_try()
+                    try_next_node()
                 return
             if not operation.ended:
                 self.give_up(operation)
             then(operation)
 
-        def next_try() -> None:
+        def try_next_node() -> None:
             if self.stopped and operation.tries and not self.keeps_trying:
                 self.give_up(operation)
                 then(operation)
             else:
                 self.send_request(self.choose_node(rng), operation, request, after_attempt)
 
-        next_try()
+        try_next_node()
 
     def send_request(
         self, name: str, operation: Tried, request: Request, then: Callable[[Tried], None]

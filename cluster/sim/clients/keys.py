@@ -8,7 +8,7 @@ from typing import Any, Final, Protocol
 
 from msgspec import field
 
-from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, history_of
+from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, build_jepsen_history
 from cluster.analysis.history import OperationKind, OperationLog, text_of
 from cluster.config import SECOND
 from cluster.effects import Response
@@ -22,7 +22,7 @@ from cluster.messages import (
     UpdateRequest,
     WriteResponse,
 )
-from cluster.sim.clients.base import Clients, Nodes, SeededNodes, TriedOperation
+from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededNodes
 from cluster.sim.options import WorldOptions
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
@@ -44,7 +44,7 @@ REMOVALS: Final = 0.25
 AMOUNT_MAX: Final = 9
 
 
-class KeyOperation(TriedOperation):
+class KeyOperation(RetryableOperation):
     """A client's read, write or update of one key. If the key contains a set, `value` is the
     element to remove, or the first of the elements to add.
     """
@@ -152,7 +152,7 @@ class KeyClients(Clients[KeyOperation]):
             case ReadResponse(versions=versions):
                 if op.outcome != "ok":
                     op.read = versions
-                    self._acknowledged(op, values_of(versions))
+                    self._acknowledged(op, live_values(versions))
                 for listener in self.listeners:
                     listener.was_told(op, response)
             case Refusal():
@@ -285,7 +285,7 @@ class MixedClients(KeyClients):
         self.attempt(op, request, rng, lambda done: self._schedule_next(done.client, rng))
 
 
-def values_of(versions: Versions) -> tuple[str, ...]:
+def live_values(versions: Versions) -> tuple[str, ...]:
     """Return a key's values as text, excluding tombstones. A typed value, such as a counter,
     produces a single string.
     """
@@ -305,12 +305,12 @@ def jepsen_history(log: KeyLog) -> list[JepsenOp]:
 
     Typed values are decoded. A read of a key with siblings returns a list of all its values.
     """
-    return history_of(
+    return build_jepsen_history(
         OpInterval(
             op.kind,
             op.key,
-            None if op.kind in ("read", "delete") else _argument(op),
-            _read_result(op.read) if op.read is not None else None,
+            None if op.kind in ("read", "delete") else _jepsen_argument(op),
+            _jepsen_read_value(op.read) if op.read is not None else None,
             op.invoked,
             op.gave_up_at or op.ended or None,
             _JEPSEN_ENDS[op.outcome],
@@ -319,11 +319,11 @@ def jepsen_history(log: KeyLog) -> list[JepsenOp]:
     )
 
 
-def _argument(op: KeyOperation) -> object:
+def _jepsen_argument(op: KeyOperation) -> object:
     return op.amount if op.kind == "count" else op.value
 
 
-def _read_result(versions: Versions) -> object:
+def _jepsen_read_value(versions: Versions) -> object:
     typed_value = typed(versions)
     if typed_value is not None:
         return typed_value[1]
@@ -338,7 +338,7 @@ def history_rows(log: KeyLog) -> list[dict[str, Any]]:
     """
     rows: list[tuple[int, int, dict[str, Any]]] = []
     for op in log.operations.values():
-        argument, result = _argument(op), _argument(op)
+        argument, result = _jepsen_argument(op), _jepsen_argument(op)
         if op.kind == "read":
             siblings = op.read.siblings if op.read is not None else ()
             argument, result = (

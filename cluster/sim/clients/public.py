@@ -12,7 +12,7 @@ from random import Random
 from typing import Any, Final, cast
 
 from cluster.api.http import ServedNode
-from cluster.api.routes_kv import context_header
+from cluster.api.routes_kv import encode_context_header
 from cluster.client import operations
 from cluster.client.errors import ClientError
 from cluster.client.failover import Attempt, Failover, Operation
@@ -39,11 +39,11 @@ class _SuspendingNode:
     def __init__(self, config: Config) -> None:
         self.config = config
 
-    def request(self, request: Request, /) -> _Suspension:
-        return _Suspension(request)
+    def request(self, request: Request, /) -> _SuspendedRequest:
+        return _SuspendedRequest(request)
 
 
-class _Suspension:
+class _SuspendedRequest:
     def __init__(self, request: Request) -> None:
         self._request = request
 
@@ -65,11 +65,11 @@ class PublicClient:
         clients = self._clients
         names = rng.sample(clients.names, min(ADDRESSES_MAX, len(clients.names)))
         failover = Failover(tuple(names), RETRY_FOR_S, lambda: clients.now / SECOND, rng.randbytes)
-        steps = _operation(failover, request)
+        steps = _client_operation(failover, request)
         op.timeout_us = rng.choice(TIMEOUTS_US)
         clients.unanswered += 1  # The operation can send another attempt until it ends.
 
-        def advance(result: HttpReply | TransportError | None) -> None:
+        def resume_operation(result: HttpReply | TransportError | None) -> None:
             try:
                 step = steps.send(result)
             except (StopIteration, ClientError):
@@ -79,11 +79,11 @@ class PublicClient:
                 then(op)
                 return
             if isinstance(step, Attempt):
-                self._send(op, step, advance)
+                self._send(op, step, resume_operation)
             else:
-                clients.nodes.after(int(step * SECOND), lambda: advance(None))
+                clients.nodes.after(int(step * SECOND), lambda: resume_operation(None))
 
-        advance(None)
+        resume_operation(None)
 
     def _send(
         self, op: KeyOperation, attempt: Attempt, then: Callable[[HttpReply | TransportError], None]
@@ -106,16 +106,16 @@ class PublicClient:
         self._clients.send_attempt(attempt.address, op, handler.send(None), on_result)
 
 
-def _operation(nodes: Failover, request: Request) -> Operation[Any]:
+def _client_operation(nodes: Failover, request: Request) -> Operation[Any]:
     """Return the client operation that makes a request."""
     match request:
         case GetRequest(key):
             return operations.get(nodes, key, None)
         case PutRequest(key, value, content_type, context):
-            header = context_header(context) if context else ""
+            header = encode_context_header(context) if context else ""
             return operations.put(nodes, key, value, header, False, False, content_type, None)
         case DeleteRequest(key, context):
-            return operations.delete(nodes, key, context_header(context), False, None)
+            return operations.delete(nodes, key, encode_context_header(context), False, None)
         case UpdateRequest(key, CounterAdd(amount)):
             return operations.update(nodes, key, "counter", {"add": amount}, None)
         case UpdateRequest(key, SetAdd(elements)):

@@ -42,7 +42,7 @@ ROOM_EVERY_US: Final = 400 * MS
 """Interval between two messages to each room."""
 
 
-class AnswerEntry:
+class ExpectedAnswer:
     """The clients' record of one key, which is used to check what a read of that key should return."""
 
     def __init__(self) -> None:
@@ -72,7 +72,7 @@ class QuizClients(KeyClients):
         self._rooms = rooms
         self._is_stable = is_stable
         self._rng = world.random.stream("players")
-        self._ledger = [AnswerEntry() for _ in range(KEYS_MAX)]
+        self._ledger = [ExpectedAnswer() for _ in range(KEYS_MAX)]
         self._turn = 0
         self.acknowledged = self.maybe = self.failed = 0
         self._attempts = self._successes = 0
@@ -87,7 +87,7 @@ class QuizClients(KeyClients):
         if self._every_us:
             self._world.after(self._every_us, self._tick)
         self._world.after(COUNT_US, self._emit_totals)
-        self._world.after(AUDIT_US, self._audit)
+        self._world.after(AUDIT_US, self._audit_periodically)
         for number in range(1, self._rooms + 1):
             self._world.after(number * 50 * MS, lambda n=number: self._open(f"room-{n}", n))
 
@@ -150,11 +150,11 @@ class QuizClients(KeyClients):
             else:
                 self.failed += 1
 
-        self._look_up(index, on_done)
+        self._send_read(index, on_done)
 
-    def _look_up(self, index: int, then: Callable[[KeyOperation], None]) -> None:
-        op = self.history.begin_operation(index, "read", _key(index), self.now)
-        self.attempt(op, GetRequest(_key(index).encode()), self._rng, then)
+    def _send_read(self, key_index: int, then: Callable[[KeyOperation], None]) -> None:
+        op = self.history.begin_operation(key_index, "read", _key(key_index), self.now)
+        self.attempt(op, GetRequest(_key(key_index).encode()), self._rng, then)
 
     def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
         """Return how many microseconds to wait before retrying a request. The client waits only if
@@ -181,12 +181,12 @@ class QuizClients(KeyClients):
 
     # --- the audit -------------------------------------------------------------------------------
 
-    def _audit(self) -> None:
-        self._world.after(AUDIT_US, self._audit)
+    def _audit_periodically(self) -> None:
+        self._world.after(AUDIT_US, self._audit_periodically)
         if self._is_stable():
-            self.audit()
+            self.check_for_lost_writes()
 
-    def audit(self) -> None:
+    def check_for_lost_writes(self) -> None:
         """Start a check for lost writes. The check reads back a random sample of the quiz answers
         that the cluster acknowledged.
         """
@@ -211,7 +211,7 @@ class QuizClients(KeyClients):
                 self.audits += 1
 
         for index in chosen:
-            self._look_up(index, on_done)
+            self._send_read(index, on_done)
 
     # --- rooms -----------------------------------------------------------------------------------
 
@@ -260,22 +260,22 @@ class QuizClients(KeyClients):
         self._send_to_room(request, on_reply)
 
     def _open(self, room: str, number: int) -> None:
-        def opened(response: Response | None) -> None:
+        def on_opened(response: Response | None) -> None:
             if isinstance(response, RoomResponse):
-                self._world.after(ROOM_EVERY_US, lambda: self._join(room, 1))
+                self._world.after(ROOM_EVERY_US, lambda: self._send_player_message(room, 1))
             else:
                 self._world.after(SECOND, lambda: self._open(room, number))
 
         argument = b'{"title": "Question %d"}' % number
-        self._send_to_room(RoomRequest(room, "open", argument, "quiz"), opened)
+        self._send_to_room(RoomRequest(room, "open", argument, "quiz"), on_opened)
 
-    def _join(self, room: str, sequence: int) -> None:
+    def _send_player_message(self, room: str, sequence: int) -> None:
         """Send the next player message to a room. The players first join one by one, and then cheer
         and request the scores.
         """
 
         def on_reply(_response: Response | None) -> None:
-            self._world.after(ROOM_EVERY_US, lambda: self._join(room, sequence + 1))
+            self._world.after(ROOM_EVERY_US, lambda: self._send_player_message(room, sequence + 1))
 
         player = sequence % 24 + 1
         message = b'{"join": {"player": "player %d"}}' % player
@@ -291,14 +291,14 @@ class QuizClients(KeyClients):
         name = self._rng.choice(self.names)
         finished = False
 
-        def once(response: Response | None) -> None:
+        def respond_once(response: Response | None) -> None:
             nonlocal finished
             if not finished:
                 finished = True
                 then(response)
 
-        self._world.after(2 * CLIENT_TIMEOUT_US, lambda: once(None))
-        self._world.ask(name, request, once)
+        self._world.after(2 * CLIENT_TIMEOUT_US, lambda: respond_once(None))
+        self._world.ask(name, request, respond_once)
 
 
 def _key(index: int) -> str:

@@ -13,7 +13,7 @@ from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.messages import Refusal, RoomRequest, RoomResponse
 from cluster.rooms.quiz import CHOICES_MAX
-from cluster.sim.clients.base import Clients, TriedOperation
+from cluster.sim.clients.base import Clients, RetryableOperation
 from cluster.sim.options import RoomWorkload, SimulatedRoom
 from cluster.sim.simulator import World
 from cluster.values.rooms import NO_TOKEN, Token
@@ -42,7 +42,7 @@ OPENING_SPEEDUP: Final = 10
 """Divisor of a host's think time while it still has rooms to open."""
 
 
-class RoomOperation(TriedOperation):
+class RoomOperation(RetryableOperation):
     """One client operation on a room. `key` is the room's name."""
 
     sender: str = ""
@@ -58,7 +58,7 @@ class RoomOperation(TriedOperation):
     """Fencing token of the room process that responded."""
 
 
-def correct_choice(room: str, number: int) -> int:
+def correct_choice_index(room: str, number: int) -> int:
     """Return the index of the correct answer to a quiz question. The index is computed from the
     room's name and the question's number.
     """
@@ -118,7 +118,7 @@ class RoomClients(Clients[RoomOperation]):
     def start(self) -> None:
         self._to_open = dict.fromkeys(self.rooms)
         for number in range(1, self._workload.hosts + 1):
-            self._start_client(f"host{number}", lambda rng, n=number: self._run_host(n, rng))
+            self._start_client(f"host{number}", lambda rng, n=number: self._run_quiz_host(n, rng))
         for number in range(1, self._workload.players + 1):
             self._start_client(f"p{number}", lambda rng, n=number: self._run_player(n, rng))
 
@@ -162,16 +162,16 @@ class RoomClients(Clients[RoomOperation]):
 
     # --- hosts ----------------------------------------------------------------------------------
 
-    def _run_host(self, number: int, rng: Random) -> None:
+    def _run_quiz_host(self, host_number: int, rng: Random) -> None:
         if self.stopped:
             return
-        own_rooms = list(self.rooms.values())[number - 1 :: self._workload.hosts]
+        own_rooms = list(self.rooms.values())[host_number - 1 :: self._workload.hosts]
         closed = [room for room in own_rooms if room.name in self._to_open]
         speedup = OPENING_SPEEDUP if closed else 1
         on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
-            rng, speedup, lambda r: self._run_host(number, r)
+            rng, speedup, lambda r: self._run_quiz_host(host_number, r)
         )
-        name = f"host{number}"
+        name = f"host{host_number}"
         if closed:
             self._open_room(name, closed[0], rng, on_done)
             return
@@ -188,7 +188,7 @@ class RoomClients(Clients[RoomOperation]):
             self._pose_question(name, room.name, rng, on_done)
 
     def _open_room(self, host: str, room: SimulatedRoom, rng: Random, on_done: Done) -> None:
-        def opened(op: RoomOperation) -> None:
+        def on_opened(op: RoomOperation) -> None:
             if op.outcome == "ok":
                 self._to_open.pop(room.name, None)
             else:  # Try the other rooms first, because this one may be unreachable.
@@ -196,7 +196,7 @@ class RoomClients(Clients[RoomOperation]):
             on_done(op)
 
         request = RoomRequest(room.name, "open", b"{}", "quiz", room.keep)
-        self._start_operation(host, "open", request, rng, opened, idempotent=True)
+        self._start_operation(host, "open", request, rng, on_opened, idempotent=True)
 
     def _pose_question(self, host: str, room: str, rng: Random, on_done: Done) -> None:
         number = self._latest_question.get(room, 0) + 1
@@ -205,7 +205,7 @@ class RoomClients(Clients[RoomOperation]):
             "number": number,
             "question": "?",
             "choices": [str(choice) for choice in range(CHOICES)],
-            "right": correct_choice(room, number),
+            "right": correct_choice_index(room, number),
             "points": points(room, number),
         }
         if rng.random() < 1 / 2:
@@ -248,7 +248,7 @@ class RoomClients(Clients[RoomOperation]):
     def _submit_answer(
         self, player: str, room: str, number: int, rng: Random, on_done: Done, *, idempotent: bool
     ) -> None:
-        choice = correct_choice(room, number)
+        choice = correct_choice_index(room, number)
         worth = points(room, number)
         if rng.random() >= RIGHT:
             choice, worth = (choice + 1) % CHOICES, 0

@@ -96,7 +96,7 @@ RejectionCode = Literal[
 """The reason that a manual fault or a step was rejected. It is empty if there was no rejection."""
 
 
-class WatchAnswer(Struct, frozen=True):
+class WatchResponse(Struct, frozen=True):
     """The simulation's response to a command. It includes the current simulated time and the new
     events.
     """

@@ -9,7 +9,7 @@ from cluster.config import (
     MS,
 )
 from cluster.inputs import DrainCommand
-from cluster.sim.faults import Episode, EpisodeInjector
+from cluster.sim.faults import Episode, FaultEpisodeInjector
 from cluster.sim.interactive.commands import ManualFault, RejectionCode
 from cluster.sim.simulator import World
 from cluster.values.faults import BY_ORDER, DELAY_MS_MAX, LOST_PERCENT_MAX, FaultOrder, LastingFault
@@ -42,7 +42,7 @@ class ManualFaults:
     reconnecting a node also heals any scheduled fault of that kind on the node.
     """
 
-    def __init__(self, world: World, faults: EpisodeInjector) -> None:
+    def __init__(self, world: World, faults: FaultEpisodeInjector) -> None:
         self._world = world
         self._faults = faults
         self._last_number = FIRST_NUMBER
@@ -55,16 +55,16 @@ class ManualFaults:
         """
         match action.verb:
             case "add":
-                return self._add()
+                return self._add_node()
             case "undo":
-                return self._undo()
+                return self._undo_last_fault()
             case "heal":
                 return self._heal()
             case "lose":
-                return self._lose(_parse_number(action.subject))
+                return self._set_packet_loss(_parse_number(action.subject))
             case "slow":
                 name, _, late_ms = action.subject.partition(",")
-                return self._slow(name, _parse_number(late_ms))
+                return self._set_node_delay(name, _parse_number(late_ms))
             case verb:
                 names = tuple(action.subject.split(","))
                 for name in names:
@@ -75,16 +75,16 @@ class ManualFaults:
                 return self._apply_to_node(verb, action.subject)
 
     def _heal(self) -> str:
-        if not self._end(CUTS):
+        if not self._heal_faults(CUTS):
             raise FaultRefusedError("no link is cut", "nothing-to-undo")
         return "healed all links"
 
-    def _lose(self, percent: int) -> str:
+    def _set_packet_loss(self, percent: int) -> str:
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise FaultRefusedError(
                 f"packet loss must be between 0 and {LOST_PERCENT_MAX} %", "out-of-range"
             )
-        lossy = self._end({"loss"})
+        lossy = self._heal_faults({"loss"})
         if not percent:
             if not lossy:
                 raise FaultRefusedError("no packet loss is being injected", "nothing-to-undo")
@@ -93,14 +93,14 @@ class ManualFaults:
             self._begin("loss", name, amount=percent * 10)
         return f"packet loss is now {percent} %"
 
-    def _slow(self, name: str, delay_ms: int) -> str:
+    def _set_node_delay(self, name: str, delay_ms: int) -> str:
         if name not in self._world.hosts:
             raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
         if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise FaultRefusedError(
                 f"the delay must be between 0 and {DELAY_MS_MAX // 1_000} s", "out-of-range"
             )
-        slow = self._end({"delay"}, name)
+        slow = self._heal_faults({"delay"}, name)
         if not delay_ms:
             if not slow:
                 raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
@@ -126,10 +126,10 @@ class ManualFaults:
         if verb == "start":
             if host.node is not None:
                 raise FaultRefusedError(f"{name} is already running", "already-running")
-            self._end(HELD_DOWN, name)
+            self._heal_faults(HELD_DOWN, name)
             return f"restarted {name}"
         if verb == "isolate":
-            if self._end({"isolate"}, name):
+            if self._heal_faults({"isolate"}, name):
                 return f"healed the links of {name}"
             self._begin("isolate", name)
             return f"cut the links of {name}"
@@ -149,14 +149,14 @@ class ManualFaults:
         if verb == "kill" or verb == "leave":
             self._begin(verb, name)
             return f"killed {name}" if verb == "kill" else f"{name} is leaving the cluster"
-        if self._end({"pause"}, name):
+        if self._heal_faults({"pause"}, name):
             return f"resumed {name}"
         if verb == "resume":
             raise FaultRefusedError(f"{name} is not paused", "not-paused")
         self._begin("pause", name)
         return f"paused {name}"
 
-    def _add(self) -> str:
+    def _add_node(self) -> str:
         number = len(self._world.hosts) + 1
         if number > NODES_MAX:
             raise FaultRefusedError(
@@ -170,10 +170,10 @@ class ManualFaults:
             self._begin("loss", f"n{number}", amount=lossy.amount)
         return f"added n{number}"
 
-    def _undo(self) -> str:
+    def _undo_last_fault(self) -> str:
         while self._undo_stack:
             episode = self._undo_stack.pop()
-            if episode.kind == "loss" and self._end({"loss"}):
+            if episode.kind == "loss" and self._heal_faults({"loss"}):
                 return "undid: loss"
             if self._faults.end(episode.number):
                 return f"undid: {episode.kind} {episode.subject}"
@@ -185,7 +185,7 @@ class ManualFaults:
         self._undo_stack = [*self._undo_stack, episode][-UNDO_MAX:]
         self._faults.begin(episode)
 
-    def _end(self, kinds: Container[LastingFault], name: str | None = None) -> bool:
+    def _heal_faults(self, kinds: Container[LastingFault], name: str | None = None) -> bool:
         """Heal the active faults of the given kinds on one node or, by default, on all nodes.
         Return whether there were any.
         """

@@ -105,7 +105,7 @@ class ManualRequests:
         results, self._results = self._results, []
         return results
 
-    def caused(self, fact: Fact) -> bool:
+    def caused_fact(self, fact: Fact) -> bool:
         """Return whether an event (fact) was caused by one of the user's requests. Call this method
         for every fact, in order.
         """
@@ -129,9 +129,9 @@ class ManualRequests:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
         self._results.append(RequestResult(number, response, self._open.pop(number)))
-        self._world.after(LINGER_US, lambda: self._forget(number))
+        self._world.after(LINGER_US, lambda: self._stop_tracking(number))
 
-    def _forget(self, number: int) -> None:
+    def _stop_tracking(self, number: int) -> None:
         self._keys.pop(number, None)
         if not self._keys:
             self._facts.clear()

@@ -44,7 +44,7 @@ from cluster.facts import (
 from cluster.inputs import SnapshotQuery
 from cluster.node import SAVED_STATE, SavedState
 from cluster.sim.clients.quiz import QuizClients
-from cluster.sim.faults import EpisodeInjector, node_names
+from cluster.sim.faults import FaultEpisodeInjector, node_names
 from cluster.sim.interactive.commands import (
     ManualFault,
     Play,
@@ -52,8 +52,8 @@ from cluster.sim.interactive.commands import (
     Rewind,
     Setup,
     StepOnce,
-    WatchAnswer,
     WatchOrder,
+    WatchResponse,
 )
 from cluster.sim.interactive.manual_faults import FaultRefusedError, ManualFaults
 from cluster.sim.interactive.manual_requests import (
@@ -63,7 +63,7 @@ from cluster.sim.interactive.manual_requests import (
     stored_versions,
 )
 from cluster.sim.options import draw_options
-from cluster.sim.schedules import draw_episodes
+from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
@@ -106,7 +106,7 @@ class WatchedWorld:
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
         self.world = World(setup.seed, config(setup.nodes, kind, setup.profile), options.conditions)
-        self.faults = EpisodeInjector(self.world, draw_episodes(options))
+        self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
         self.requests = ManualRequests(self.world)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
@@ -130,7 +130,7 @@ class WatchedWorld:
         self.world.watchers.append(self._on_fact)
         start_cluster(self.world, self.faults, all_names)
         if self._sampled_nodes is not None:
-            self.world.after(0, self._emit_sample)
+            self.world.after(0, self._emit_cluster_summary)
         self.world.at(START + WORKLOAD_START_US, self.players.start)
         self.world.at(START + WORKLOAD_START_US + SECOND, self.faults.schedule_episodes)
 
@@ -146,12 +146,12 @@ class WatchedWorld:
             before = perf_counter_ns()
             world.run(min(command.until, world.now + self._slice_us))
             now = perf_counter_ns()
-            self._pace(now - before, command.within_us * 1_000)
+            self._adjust_step_size(now - before, command.within_us * 1_000)
             if now - began >= command.within_us * 1_000:
                 return world.now >= command.until
         return True
 
-    def _pace(self, took_ns: int, budget_ns: int) -> None:
+    def _adjust_step_size(self, took_ns: int, budget_ns: int) -> None:
         """Adjust the size of a simulation step, so that the real clock is checked often enough. The
         step shrinks if the last one was slow, and grows if it was fast.
         """
@@ -216,11 +216,11 @@ class WatchedWorld:
             if name not in departed
         )
 
-    def _emit_sample(self) -> None:
+    def _emit_cluster_summary(self) -> None:
         """Emit a summary of the cluster once per second. The summary contains cluster-wide counts,
         and lists the sample of nodes whose events are reported.
         """
-        self.world.after(SECOND, self._emit_sample)
+        self.world.after(SECOND, self._emit_cluster_summary)
         running = [host.name for host in self.world.hosts.values() if host.running]
         views = Counter(self._views[name] for name in running if name in self._views)
         largest = max(views.values(), default=0)
@@ -229,7 +229,7 @@ class WatchedWorld:
 
     def _on_fact(self, fact: Fact) -> None:
         payload = fact.payload
-        if self.requests.caused(fact):
+        if self.requests.caused_fact(fact):
             self.facts.append(fact)
             return
         if self._sampled_nodes is not None and self._should_omit(fact):
@@ -306,7 +306,7 @@ def config(
     )
 
 
-def start_cluster(world: World, faults: EpisodeInjector, nodes: list[str]) -> None:
+def start_cluster(world: World, faults: FaultEpisodeInjector, nodes: list[str]) -> None:
     if len(nodes) > JOINING_NODES_MAX:
         _seed_member_lists(world, nodes)
     faults.start_initial_nodes(nodes)
@@ -324,7 +324,7 @@ def _seed_member_lists(world: World, nodes: list[str]) -> None:
     for index, host in enumerate(hosts):
         memory = SavedState((*claims[:index], *claims[index + 1 :]), members, all_partitions)
         host.disk.epoch = epoch - 1
-        host.disk.durable.metas[SAVED_STATE] = memory.blob()
+        host.disk.durable.metas[SAVED_STATE] = memory.to_bytes()
 
 
 class WatchSession:
@@ -344,29 +344,29 @@ class WatchSession:
         self._restarted = True
 
     @property
-    def watched(self) -> WatchedWorld:
+    def simulation(self) -> WatchedWorld:
         assert self._world is not None, "the first command must be a Setup"
         return self._world
 
-    def answer(self, command: WatchOrder) -> WatchAnswer:
+    def answer(self, command: WatchOrder) -> WatchResponse:
         match command:
             case Setup():
                 self.__init__(command)
             case Play():
-                return self._play(command)
+                return self._advance_simulation(command)
             case StepOnce():
                 if self._is_rewinding():
                     return self._build_response(refused=STILL_REWINDING, code="rewinding")
-                self.watched.step(command)
+                self.simulation.step(command)
             case ManualFault() | ManualRequest():
                 return self._act(command)
             case ReplicaQuery():
                 return replace(
-                    self._build_response(), stored=stored_versions(self.watched.world, command)
+                    self._build_response(), stored=stored_versions(self.simulation.world, command)
                 )
             case Rewind(to):
-                done = [(at, act) for at, act in self.watched.done if at <= to]
-                self._world = WatchedWorld(self.watched.setup)
+                done = [(at, act) for at, act in self.simulation.done if at <= to]
+                self._world = WatchedWorld(self.simulation.setup)
                 self._replay_queue, self._rewind_target, self._restarted = done, to, True
         return self._build_response()
 
@@ -377,31 +377,31 @@ class WatchSession:
         message: str = "",
         refused: str = "",
         code: RejectionCode = "",
-    ) -> WatchAnswer:
+    ) -> WatchResponse:
         restarted, self._restarted = self._restarted, False
-        world = self.watched.world
-        facts = self.watched.take_facts()
-        results = self.watched.requests.take_results()
-        return WatchAnswer(
+        world = self.simulation.world
+        facts = self.simulation.take_facts()
+        results = self.simulation.requests.take_results()
+        return WatchResponse(
             world.now, facts, message, refused, restarted, behind, world.handled, code, results
         )
 
-    def _play(self, command: Play) -> WatchAnswer:
+    def _advance_simulation(self, command: Play) -> WatchResponse:
         while self._replay_queue and self._replay_queue[0][0] <= command.until:
             at, act = self._replay_queue[0]
-            if not self.watched.play(Play(at, command.within_us, command.sample_every)):
+            if not self.simulation.play(Play(at, command.within_us, command.sample_every)):
                 return self._build_response(behind=True)
             self._replay_queue.pop(0)
-            self.watched.act(act)
-        return self._build_response(behind=not self.watched.play(command))
+            self.simulation.act(act)
+        return self._build_response(behind=not self.simulation.play(command))
 
     def _is_rewinding(self) -> bool:
-        return bool(self._replay_queue) or self.watched.world.now < self._rewind_target
+        return bool(self._replay_queue) or self.simulation.world.now < self._rewind_target
 
-    def _act(self, action: ManualFault | ManualRequest) -> WatchAnswer:
+    def _act(self, action: ManualFault | ManualRequest) -> WatchResponse:
         if self._is_rewinding():
             return self._build_response(refused=STILL_REWINDING, code="rewinding")
         try:
-            return self._build_response(message=self.watched.act(action))
+            return self._build_response(message=self.simulation.act(action))
         except FaultRefusedError as error:
             return self._build_response(refused=str(error), code=error.code)

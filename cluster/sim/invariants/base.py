@@ -185,6 +185,6 @@ class Invariant:
         return {self.name: self.checked}
 
 
-def covers(context: Context, other: Context) -> bool:
+def context_covers(context: Context, other: Context) -> bool:
     """Return whether the version vector `context` includes every write in `other`."""
     return all(context.get(actor, 0) >= counter for actor, counter in other.items())

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.history import RunHistory, text_of
-from cluster.analysis.measures import Measures, measure
+from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import SECOND
 from cluster.effects import DropRecord, Persist, PutRecord
 from cluster.facts import (
@@ -13,19 +13,24 @@ from cluster.facts import (
     RingChanged,
 )
 from cluster.messages import ReadResponse
-from cluster.sim.clients.keys import KeyClients, KeyOperation, values_of
-from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.sim.clients.keys import KeyClients, KeyOperation, live_values
+from cluster.sim.invariants.base import (
+    Invariant,
+    InvariantBrokenError,
+    InvariantContext,
+    context_covers,
+)
 from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Sibling, Versions
 
 
-class DeletionInvariant(Invariant):
+class SafeDeletionInvariant(Invariant):
     """Checks that a node deletes a record only when another disk has all its versions.
 
     The other disk may belong to an owner or to a fallback node. A record that contains only
-    tombstones may be removed. `SurvivalInvariant` checks that no value reappears afterwards, and
+    tombstones may be removed. `WriteSurvivalInvariant` checks that no value reappears afterwards, and
     also covers a drained node that drops all its data on restart.
     """
 
@@ -34,9 +39,9 @@ class DeletionInvariant(Invariant):
     def on_persist(self, host: Host, persist: Persist) -> None:
         for write in persist.writes:
             if isinstance(write, DropRecord):
-                self._check_drop(host, write)
+                self._check_safe_to_drop(host, write)
 
-    def _check_drop(self, host: Host, drop: DropRecord) -> None:
+    def _check_safe_to_drop(self, host: Host, drop: DropRecord) -> None:
         partition, key = drop.partition, drop.key
         stored = host.disk.load(partition, key)
         if stored is None:
@@ -60,7 +65,7 @@ class DeletionInvariant(Invariant):
         """
         host = self.world.hosts[name]
         record = host.disk.record(drop.partition, drop.key)
-        if record is None or not covers(record.versions.context, versions.context):
+        if record is None or not context_covers(record.versions.context, versions.context):
             return self.context.faults.lost_since(name, 0, drop.key)
         return True
 
@@ -68,7 +73,7 @@ class DeletionInvariant(Invariant):
 Dot = tuple[str, int]
 
 
-class DotInvariant(Invariant):
+class UniqueDotInvariant(Invariant):
     """Checks that two different writes to a key never get the same version identifier. The
     identifier is a dot, which is a pair of actor and counter.
 
@@ -119,14 +124,14 @@ class HistoryInvariant(Invariant):
     def __init__(self, context: InvariantContext) -> None:
         super().__init__(context)
         self.excused = 0
-        self.measures: Measures | None = None
+        self.measures: RunMetrics | None = None
         """The result of the check, or None before it has run."""
 
     def check_all(self, final: dict[str, Versions]) -> None:
         log = self.log
         plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
-        final_values = {key: values_of(versions) for key, versions in final.items()}
-        measures = measure(RunHistory(plain, final=final_values, siblings=True))
+        final_values = {key: live_values(versions) for key, versions in final.items()}
+        measures = compute_run_metrics(RunHistory(plain, final=final_values, siblings=True))
         self.measures = measures
         self.checked += measures.acknowledged + measures.reads
         for loss in measures.lost:
@@ -148,7 +153,7 @@ class HistoryInvariant(Invariant):
             )
 
 
-class SurvivalInvariant(Invariant):
+class WriteSurvivalInvariant(Invariant):
     """Checks that acknowledged writes survive, based on the final siblings of each key.
 
     - Unless W of its replicas were lost, an acknowledged write is either readable or superseded by
@@ -167,16 +172,16 @@ class SurvivalInvariant(Invariant):
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         changes = self.log.changes.get(key, [])
         present = {text_of(s.value) for s in versions.siblings if s.value is not None}
-        superseded = _superseded(changes)
+        superseded = _superseded_write_numbers(changes)
         for op in changes:
             if op.outcome != "ok":
                 continue
             self.checked += 1
             if op.kind == "write" and op.value not in present and op.number not in superseded:
-                self._report_missing(op, location)
+                self._report_lost_write(op, location)
             self._check_no_resurrection(op, versions, location)
 
-    def _report_missing(self, op: KeyOperation, location: str) -> None:
+    def _report_lost_write(self, op: KeyOperation, location: str) -> None:
         lost = self.context.lost_replicas(op)
         if self.context.may_be_lost(op):
             self.excused += 1
@@ -207,7 +212,7 @@ class SurvivalInvariant(Invariant):
                 )
 
 
-def _superseded(changes: list[KeyOperation]) -> set[int]:
+def _superseded_write_numbers(changes: list[KeyOperation]) -> set[int]:
     """Return the operation numbers of the writes that might have been overwritten. A write counts
     if a later write or delete had seen it, either directly or through a chain of other writes.
     """
@@ -220,10 +225,10 @@ def _superseded(changes: list[KeyOperation]) -> set[int]:
 
 def _covers_write(change: KeyOperation, write: KeyOperation) -> bool:
     """Return whether the context of `change` covers the acknowledged attempt of `write`."""
-    return write.acked_context is not None and covers(change.context, write.acked_context)
+    return write.acked_context is not None and context_covers(change.context, write.acked_context)
 
 
-class OnceInvariant(Invariant):
+class NoDuplicateWriteInvariant(Invariant):
     """Checks that no attempt of an acknowledged write survives a change that had read its value.
 
     The attempts of a write can have different dots, so the check compares values, which are unique.
@@ -241,16 +246,16 @@ class OnceInvariant(Invariant):
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         seen = response.versions.context
-        for write, change in self._replaced(op.key, response.versions):
+        for write, change in self._find_superseded_writes(op.key, response.versions):
             holders = set(write.acked_by).intersection(response.replicas) - {
                 *self.context.lost_replicas(write)
             }
-            has_both = bool(holders) and covers(seen, change.acked_context or {})
+            has_both = bool(holders) and context_covers(seen, change.acked_context or {})
             if has_both and write.ended < change.invoked and _covers_write(change, write):
                 self._report(write, change, f"read {op.number}")
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
-        for write, change in self._replaced(key, versions):
+        for write, change in self._find_superseded_writes(key, versions):
             if self.context.may_be_lost(write) or self.context.may_be_lost(change):
                 continue
             # The receipt of an unacknowledged attempt might have been on a single disk.
@@ -259,14 +264,16 @@ class OnceInvariant(Invariant):
             if _covers_write(change, write) or not lost_a_disk:
                 self._report(write, change, location)
 
-    def _replaced(self, key: str, versions: Versions) -> list[tuple[KeyOperation, KeyOperation]]:
+    def _find_superseded_writes(
+        self, key: str, versions: Versions
+    ) -> list[tuple[KeyOperation, KeyOperation]]:
         """Return the acknowledged writes in `versions` that an acknowledged change had read, each
         with that change.
         """
         if not self._applies or self.log.updates(key):
             return []
         self.checked += 1
-        writes = (self.log.writer(key, value) for value in values_of(versions))
+        writes = (self.log.find_write(key, value) for value in live_values(versions))
         return [
             (write, change)
             for write in writes
@@ -288,7 +295,7 @@ REPLICATION_GRACE_US: Final = SECOND
 """Time for the last owner to store a write after it was acknowledged."""
 
 
-class OwnerInvariant(Invariant):
+class OwnerHasDataInvariant(Invariant):
     """Checks that a new owner doesn't serve a partition before it has the data.
 
     When a node adopts a new ring, its disk must contain every key in the partitions that it serves

@@ -14,7 +14,7 @@ from cluster.facts import Fact, MasterChosen, TermBegan
 from cluster.inputs import Request
 from cluster.messages import GetRequest, PutRequest
 from cluster.sim.clients.base import SeededNodes
-from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, values_of
+from cluster.sim.clients.keys import CLIENT_TIMEOUT_US, KeyClients, live_values
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.options import WorldOptions
 from cluster.values.members import NodeId
@@ -36,9 +36,9 @@ class RegisterClients(KeyClients):
     def start(self) -> None:
         """Start all clients."""
         for client in range(1, self._options.clients + 1):
-            self._schedule(client, self._random.stream(f"client/{client}"))
+            self._schedule_next_operation(client, self._random.stream(f"client/{client}"))
 
-    def _schedule(self, client: int, rng: Random) -> None:
+    def _schedule_next_operation(self, client: int, rng: Random) -> None:
         think_us = int(rng.expovariate(1) * self._options.think_us)
         self.nodes.after(think_us, lambda: self._send(client, rng))
 
@@ -50,7 +50,7 @@ class RegisterClients(KeyClients):
         request: Request = GetRequest(key.encode())
         if not reads:
             request = PutRequest(key.encode(), op.value.encode())
-        self.attempt(op, request, rng, lambda _op: self._schedule(client, rng))
+        self.attempt(op, request, rng, lambda _op: self._schedule_next_operation(client, rng))
 
 
 class LinearizabilityInvariant(Invariant):
@@ -62,7 +62,7 @@ class LinearizabilityInvariant(Invariant):
     name = "linearizable"
 
     def check_all(self, final: dict[str, Versions]) -> None:
-        values = {key: values_of(versions) for key, versions in final.items()}
+        values = {key: live_values(versions) for key, versions in final.items()}
         history = with_final_reads(self.log.operations.values(), values, self.world.now + 1)
         verdict = check_linearizable(history)
         self.checked += sum(key.linearizable == "yes" for key in verdict.verdicts)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.analysis.incidents.model import Incident
 from cluster.analysis.node_clocks import to_local_time
@@ -27,7 +27,7 @@ TIMERS_BASE: Final = 64
 TIMERS_PER_MEMBER: Final = 8
 
 
-class QueueInvariant(Invariant):
+class QueueLimitInvariant(Invariant):
     """Checks that no queue in a node exceeds its configured limit."""
 
     name = "bounds"
@@ -35,9 +35,9 @@ class QueueInvariant(Invariant):
     def check_periodically(self) -> None:
         for host in self.world.hosts.values():
             if host.node is not None:
-                self._check_host(host)
+                self._check_host_queues(host)
 
-    def _check_host(self, host: Host) -> None:
+    def _check_host_queues(self, host: Host) -> None:
         node = host.node
         assert node is not None
         self.checked += 1
@@ -71,7 +71,7 @@ def _check_range(host: Host, queue_name: str, count: int, limit: int) -> None:
 Boot = tuple[NodeId, int]
 
 
-class FactInvariant(Invariant):
+class FactConsistencyInvariant(Invariant):
     """Checks that the events (facts) that the nodes report are consistent with each other.
 
     - Boot epochs increase, and facts are numbered without gaps.
@@ -102,7 +102,7 @@ class FactInvariant(Invariant):
         host = self.world.hosts.get(name)
         if host is None or host.node is None or host.node.epoch != epoch:
             return None
-        return host.node.members.own.incarnation
+        return host.node.members.own_claim.incarnation
 
     def on_fact(self, fact: Fact) -> None:
         if fact.node == FAULT_SOURCE:
@@ -219,7 +219,9 @@ class IncidentInvariant(Invariant):
         if type(fact.payload) not in OBSERVED_KINDS:
             return
         ahead_us = fact.at - self.world.now
-        self.incident_log = advance(self.incident_log, to_local_time([fact], ahead_us)[0])
+        self.incident_log = update_incident_log(
+            self.incident_log, to_local_time([fact], ahead_us)[0]
+        )
 
     def open(self) -> list[Incident]:
         return [i for i in self.incident_log.incidents if not i.ended]

@@ -6,29 +6,33 @@ from typing import Final
 
 from cluster.sim.invariants.base import Invariant
 from cluster.sim.invariants.durability import (
-    DeletionInvariant,
-    DotInvariant,
     HistoryInvariant,
-    OnceInvariant,
-    OwnerInvariant,
-    SurvivalInvariant,
+    NoDuplicateWriteInvariant,
+    OwnerHasDataInvariant,
+    SafeDeletionInvariant,
+    UniqueDotInvariant,
+    WriteSurvivalInvariant,
 )
-from cluster.sim.invariants.nodes import FactInvariant, IncidentInvariant, QueueInvariant
-from cluster.sim.invariants.responses import AbsenceInvariant, AnswerInvariant
-from cluster.sim.invariants.typed_values import TypedValueInvariant
+from cluster.sim.invariants.nodes import (
+    FactConsistencyInvariant,
+    IncidentInvariant,
+    QueueLimitInvariant,
+)
+from cluster.sim.invariants.responses import NotFoundInvariant, ResponseInvariant
+from cluster.sim.invariants.typed_values import CrdtValueInvariant
 
 INVARIANTS: Final[tuple[type[Invariant], ...]] = (
-    AnswerInvariant,
-    AbsenceInvariant,
-    QueueInvariant,
-    DeletionInvariant,
-    DotInvariant,
-    TypedValueInvariant,
-    FactInvariant,
+    ResponseInvariant,
+    NotFoundInvariant,
+    QueueLimitInvariant,
+    SafeDeletionInvariant,
+    UniqueDotInvariant,
+    CrdtValueInvariant,
+    FactConsistencyInvariant,
     IncidentInvariant,
     HistoryInvariant,
-    SurvivalInvariant,
-    OnceInvariant,
-    OwnerInvariant,
+    WriteSurvivalInvariant,
+    NoDuplicateWriteInvariant,
+    OwnerHasDataInvariant,
 )
 """All invariants, in the order in which they are checked."""

@@ -5,12 +5,17 @@ from __future__ import annotations
 from cluster.analysis.history import text_of
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyOperation
-from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.sim.invariants.base import (
+    Invariant,
+    InvariantBrokenError,
+    InvariantContext,
+    context_covers,
+)
 from cluster.store.ring import partition_of
 from cluster.values.versions import Sibling, Versions, was_ever_written
 
 
-class AnswerInvariant(Invariant):
+class ResponseInvariant(Invariant):
     """Checks that write acknowledgements and read results are valid.
 
     - An acknowledged write is durable on W disks at the time of the acknowledgement.
@@ -37,7 +42,7 @@ class AnswerInvariant(Invariant):
             name
             for name, host in world.hosts.items()
             if (record := host.disk.record(partition, key)) is not None
-            and covers(record.versions.context, response.context)
+            and context_covers(record.versions.context, response.context)
         ]
         lost = [n for n in response.replicas if self.context.faults.lost_since(n, op.invoked, key)]
         needed = self.context.write_quorum - len(lost)
@@ -69,7 +74,7 @@ class AnswerInvariant(Invariant):
         for sibling in versions.siblings:
             if sibling.value is None:
                 continue
-            op = self.log.writer(key, text_of(sibling.value))
+            op = self.log.find_write(key, text_of(sibling.value))
             if op is None:
                 raise InvariantBrokenError(
                     "values",
@@ -79,7 +84,7 @@ class AnswerInvariant(Invariant):
                 )
             self.found.setdefault(op.number, location)
             if op.outcome == "failed":
-                self._report_rejected(op)
+                self._report_rejected_write(op)
             if len(versions.siblings) > 1:
                 self._check_concurrent(key, sibling, op, versions, location)
 
@@ -90,9 +95,9 @@ class AnswerInvariant(Invariant):
         for number in self.found:
             op = self.log.operations[number]
             if op.outcome == "failed":
-                self._report_rejected(op)
+                self._report_rejected_write(op)
 
-    def _report_rejected(self, op: KeyOperation) -> None:
+    def _report_rejected_write(self, op: KeyOperation) -> None:
         raise InvariantBrokenError(
             "outcome",
             f"write {op.number} of {op.key} was rejected, but {self.found[op.number]} shows "
@@ -113,7 +118,7 @@ class AnswerInvariant(Invariant):
                 )
 
 
-class AbsenceInvariant(Invariant):
+class NotFoundInvariant(Invariant):
     """Checks that a read doesn't return "not found" for a key that a write quorum of nodes has on
     disk.
 

@@ -35,7 +35,7 @@ ROOM_KINDS: Final = frozenset({RoomStarted, NameWon, NameClaimed, SupervisorEsca
 """The fact types that affect the token checks."""
 
 
-class RoomTry(Struct, frozen=True):
+class PreRequestSnapshot(Struct, frozen=True):
     """A snapshot of a node, taken just before a request to a room. It identifies the node's current
     process, and the highest fencing token that the process has returned for that room.
     """
@@ -155,16 +155,16 @@ class TokenInvariant:
 
     # --- responses ------------------------------------------------------------------------------
 
-    def asks(self, node: str, room: str) -> RoomTry:
+    def asks(self, node: str, room: str) -> PreRequestSnapshot:
         """Return the highest fencing token that a node has returned for a room so far. This method
         is called before each request.
         """
         host = self._world.host(node)
         boot = (host.name, host.boots)
-        return RoomTry(boot, self._highest_token.get((boot, room), NO_TOKEN))
+        return PreRequestSnapshot(boot, self._highest_token.get((boot, room), NO_TOKEN))
 
     def told(self, asked: object, op: RoomOperation, response: RoomResponse) -> None:
-        assert isinstance(asked, RoomTry)
+        assert isinstance(asked, PreRequestSnapshot)
         if op.key in self.closing:
             return
         self.checked += 1
@@ -311,7 +311,7 @@ class RoomPlacementInvariant:
         the nodes are queried.
         """
         end = self._world.now + within_us
-        while difference := self._describe_difference(nodes, end):
+        while difference := self._describe_room_list_diff(nodes, end):
             if self._world.now >= end:
                 raise InvariantBrokenError(
                     "names",
@@ -320,7 +320,7 @@ class RoomPlacementInvariant:
                 )
             self._world.run(self._world.now + ROOM_LIST_RETRY_US)
 
-    def _describe_difference(self, nodes: list[Node], end: int) -> str:
+    def _describe_room_list_diff(self, nodes: list[Node], end: int) -> str:
         """Describe a difference between the nodes' room lists, or return "" if they agree."""
         names: list[str] = [node.name for node in nodes]
         responses: dict[str, Response | None] = {}
@@ -403,7 +403,7 @@ class ScoreInvariant:
         operations = self._log.changes.get(room.name, [])
         for op in (op for op in operations if op.action == "answer"):
             self.checked += 1
-            count = self._count_range(room, op)
+            count = self._allowed_answer_count(room, op)
             answers.minimum += count.minimum
             answers.maximum += count.maximum
             player_range = points.setdefault(op.sender, AllowedRange())
@@ -419,9 +419,9 @@ class ScoreInvariant:
         self._check_range(room, location, "cheers:", state.cheers, AllowedRange(0, cheers))
         self._check_player_count(room, location, state)
 
-    def _count_range(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
+    def _allowed_answer_count(self, room: SimulatedRoom, op: RoomOperation) -> AllowedRange:
         """Return the minimum and maximum number of times that the room may have counted an answer."""
-        sure = room.durable and op.outcome == "ok" and op.counted
+        sure = room.must_keep_updates and op.outcome == "ok" and op.counted
         tries = self._processes.get(room.name, 0) if op.repeatable else 1
         if op.outcome == "ok" and not op.counted:
             # This attempt arrived after the question closed. An earlier attempt may have been
@@ -432,7 +432,7 @@ class ScoreInvariant:
         return AllowedRange(int(sure), max(tries, 1))
 
     def _check_player_count(self, room: SimulatedRoom, location: str, state: QuizState) -> None:
-        if not room.durable:
+        if not room.must_keep_updates:
             return
         acknowledged_players = {
             op.sender

@@ -6,7 +6,12 @@ from typing import Final
 
 from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyOperation
-from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext, covers
+from cluster.sim.invariants.base import (
+    Invariant,
+    InvariantBrokenError,
+    InvariantContext,
+    context_covers,
+)
 from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown
 from cluster.values.typed_records import typed
 from cluster.values.versions import Versions
@@ -15,7 +20,7 @@ COUNTER: Final = TYPE_OF[CounterAdd]
 SET: Final = TYPE_OF[SetAdd]
 
 
-class TypedValueInvariant(Invariant):
+class CrdtValueInvariant(Invariant):
     """Checks that counters and sets reflect exactly the updates that were applied.
 
     - A counter includes every acknowledged increment once, and any subset of those with an unknown
@@ -52,7 +57,7 @@ class TypedValueInvariant(Invariant):
         where = f"read {op.number}"
         if changes[0].kind == "count":
             total = _counter_value(op.key, response.versions, where)
-            self._check_range(op.key, total, [c for c in changes if c.possible], [], where)
+            self._check_counter_range(op.key, total, [c for c in changes if c.possible], [], where)
         else:
             self._check_elements_were_added(
                 op.key, _set_elements(op.key, response.versions, where), changes, where
@@ -69,7 +74,7 @@ class TypedValueInvariant(Invariant):
         certain_numbers = {op.number for op in certain}
         unknown = [op for op in changes if op.possible and op.number not in certain_numbers]
         if changes[0].kind == "count":
-            self._check_range(
+            self._check_counter_range(
                 key, _counter_value(key, versions, location), unknown, certain, location
             )
             return
@@ -86,7 +91,7 @@ class TypedValueInvariant(Invariant):
 
     # --- counters ------------------------------------------------------------------------------
 
-    def _check_range(
+    def _check_counter_range(
         self,
         key: str,
         total: int,
@@ -194,21 +199,21 @@ class TypedValueInvariant(Invariant):
         it. If either request was not acknowledged, the answer is always True.
         """
         after, before = removal.acked_context, added.acked_context
-        return after is None or before is None or covers(after, before)
+        return after is None or before is None or context_covers(after, before)
 
 
 def _counter_value(key: str, versions: Versions, location: str) -> int:
-    value = _typed_value(key, versions, COUNTER, location)
+    value = _crdt_value(key, versions, COUNTER, location)
     assert value is None or isinstance(value, int)
     return value or 0
 
 
 def _set_elements(key: str, versions: Versions, location: str) -> frozenset[str]:
-    value = _typed_value(key, versions, SET, location)
+    value = _crdt_value(key, versions, SET, location)
     return frozenset(map(str, value)) if isinstance(value, list) else frozenset()
 
 
-def _typed_value(key: str, versions: Versions, expected_type: str, location: str) -> Shown | None:
+def _crdt_value(key: str, versions: Versions, expected_type: str, location: str) -> Shown | None:
     decoded = typed(versions)
     if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None

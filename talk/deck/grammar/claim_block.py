@@ -21,13 +21,13 @@ def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None
         return None
     words = text.split()
     if words[0] == "pair" and ":" not in text:
-        return _parse_pair_claim(context, words, line)
+        return _parse_experiment_claim(context, words, line)
     sentence, colon, rest = text.rpartition(": ")
     if not colon or not sentence.strip() or not rest.strip():
         raise source.error(line, f"invalid claim {quote(text)}; write {CLAIM_FORMS}")
     tokens = rest.split()
     predicted = tokens[-2:] == ["as", "predicted"]
-    when, alias, within, measured = _parse_timing(
+    when, alias, within, measured = _parse_claim_timing(
         source, tokens[:-2] if predicted else tokens, line
     )
     condition = parse_predicate(source, " ".join(measured), line, context.measures)
@@ -35,7 +35,7 @@ def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None
     return DeckClaim(sentence, condition, when, alias, within, line=line, predicted=predicted)
 
 
-def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
+def _parse_experiment_claim(context: BlockContext, words: list[str], line: int) -> DeckClaim:
     if len(words) != 2:
         raise context.source.error(
             line, "`pair` takes one experiment name, as in `pair two-masters`"
@@ -46,7 +46,7 @@ def _parse_pair_claim(context: BlockContext, words: list[str], line: int) -> Dec
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
 
-def _parse_timing(
+def _parse_claim_timing(
     source: DeckSource, words: list[str], line: int
 ) -> tuple[When, str, int, list[str]]:
     match words:
@@ -55,9 +55,9 @@ def _parse_timing(
         case [*measured, "always", "since", alias]:
             return "always", _parse_cue_name(source, alias, line), 0, measured
         case [*measured, "within", time]:
-            return "within", "", _parse_deadline(source, time, line), measured
+            return "within", "", _parse_deadline_us(source, time, line), measured
         case [*measured, "within", time, "of", alias]:
-            within = _parse_deadline(source, time, line)
+            within = _parse_deadline_us(source, time, line)
             return "within", _parse_cue_name(source, alias, line), within, measured
         case [*measured, "at", alias]:
             return "at", _parse_cue_name(source, alias, line), 0, measured
@@ -69,8 +69,8 @@ def _parse_timing(
             )
 
 
-def _parse_deadline(source: DeckSource, text: str, line: int) -> int:
-    us = source.duration(text, line, "the claim's deadline")
+def _parse_deadline_us(source: DeckSource, text: str, line: int) -> int:
+    us = source.parse_duration_us(text, line, "the claim's deadline")
     if not us:
         raise source.error(line, "the deadline must be greater than zero, as in `within 3s`")
     return us

@@ -54,9 +54,9 @@ def parse_predicate(
     beam = left[:1] == [BEAM]
     left = left[beam:]
     known = _find_measure(source, left, line, measures)
-    relation = _parse_relation(source, parts["relation"], line)
+    relation = _parse_comparison_operator(source, parts["relation"], line)
     unit = known.unit if known else None
-    bound = _parse_bound(source, right, unit, line)
+    bound = _parse_threshold(source, right, unit, line)
     normalized = f"{BEAM + ' ' if beam else ''}{' '.join(left)} {relation} {right}"
     return Predicate(left[0], tuple(left[1:]), relation, bound, normalized, beam)
 
@@ -67,13 +67,13 @@ def node_number(text: str) -> int:
     return int(match[1]) if match else 0
 
 
-def room_number(text: str) -> int:
+def parse_room_number(text: str) -> int:
     """Return the number in a room name such as `room-7`, or 0 if the text isn't a room name."""
     match = _ROOM.fullmatch(text)
     return int(match[1]) if match else 0
 
 
-def _parse_relation(source: DeckSource, text: str, line: int) -> Relation:
+def _parse_comparison_operator(source: DeckSource, text: str, line: int) -> Relation:
     for relation in RELATIONS:
         if relation == text:
             return relation
@@ -115,13 +115,13 @@ def _check_measure_arguments(
             raise source.error(
                 line, f"invalid node name {quote(arg)} for `{name}`; use a name such as n4"
             )
-        if kind == "ROOM" and not room_number(arg):
+        if kind == "ROOM" and not parse_room_number(arg):
             raise source.error(
                 line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
             )
 
 
-def _parse_bound(source: DeckSource, text: str, unit: str | None, line: int) -> float:
+def _parse_threshold(source: DeckSource, text: str, unit: str | None, line: int) -> float:
     if text == "all":
         return ALL
     match = _BOUND.fullmatch(text)

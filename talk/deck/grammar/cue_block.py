@@ -20,12 +20,12 @@ from cluster.values.faults import (
     parse_delay_ms,
     parse_loss_percent,
 )
-from talk.deck.grammar.conditions import Measures, node_number, parse_predicate, room_number
+from talk.deck.grammar.conditions import Measures, node_number, parse_predicate, parse_room_number
 from talk.deck.grammar.live_block import parse_live
 from talk.deck.grammar.tokens import (
     NUMBER,
     DeckSource,
-    DeckWord,
+    DeckToken,
     parse_number,
     quote,
     suggest_keyword,
@@ -111,7 +111,7 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
     """
     source = context.source
     errors_before = context.error_count
-    entries: list[tuple[int, str, list[DeckWord]]] = []
+    entries: list[tuple[int, str, list[DeckToken]]] = []
     for line_number, text in lines:
         with context.collect_errors():
             if words := source.tokenize(text, line_number):
@@ -148,14 +148,14 @@ def parse_cue(context: BlockContext, lines: list[tuple[int, str]], line: int) ->
 # --- cluster requirements and triggers -------------------------------------------------------------
 
 
-def _is_cluster_spec(words: list[DeckWord]) -> bool:
+def _is_cluster_spec(words: list[DeckToken]) -> bool:
     """Return whether a line of a `cue` block declares the cluster that the slide requires.
 
     `start` and `start nodes=5` are such declarations. `start n4` isn't, because it is an action
     that starts one node.
     """
     rest = [word.text for word in words[1:]]
-    return words[0] == DeckWord("start") and all("=" in word or word == "fresh" for word in rest)
+    return words[0] == DeckToken("start") and all("=" in word or word == "fresh" for word in rest)
 
 
 def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> ClusterSpec:
@@ -233,7 +233,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
         case "key", []:
             return Trigger("key"), alias
         case "after", [time]:
-            delay = source.duration(time, line, "the cue's delay")
+            delay = source.parse_duration_us(time, line, "the cue's delay")
             return Trigger("after", delay_us=delay), alias
         case "at", [_, *_]:
             condition = parse_predicate(source, " ".join(rest), line, context.measures)
@@ -249,7 +249,7 @@ def _parse_trigger(context: BlockContext, words: list[str], line: int) -> tuple[
 # --- steps -----------------------------------------------------------------------------------------
 
 
-def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: int) -> Step:
+def _parse_step(context: BlockContext, words: list[DeckToken], text: str, line: int) -> Step:
     source, first = context.source, words[0].text
     if _is_cluster_spec(words):
         raise source.error(line, "the `start` line must be the first line of the slide's first cue")
@@ -269,7 +269,7 @@ def _parse_step(context: BlockContext, words: list[DeckWord], text: str, line: i
         case "sleep":
             if len(rest) != 1:
                 raise source.error(line, "`sleep` takes one duration, as in `sleep 2s`")
-            return Sleep(source.duration(rest[0], line, "sleep"), line)
+            return Sleep(source.parse_duration_us(rest[0], line, "sleep"), line)
         case "freeze" | "unfreeze" | "hold":
             if rest:
                 raise source.error(line, f"{first} takes no arguments")
@@ -291,7 +291,7 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
             line, f"wrong number of arguments in {quote(' '.join(words))}; write {usage}"
         )
     if name == BEAM:
-        _check_beam_action(source, args, line)
+        _check_erlang_action(source, args, line)
     for arg, kind in zip(args, verb.synopsis.split(), strict=False):
         _check_argument(context, name, arg, kind.strip("[]"), line)
     if len(set(args)) < len(args):
@@ -299,7 +299,7 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     return Act(name, tuple(args), line)
 
 
-def _check_beam_action(source: DeckSource, args: list[str], line: int) -> None:
+def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None:
     act, *targets = args
     known = BEAM_ACTS.get(act)
     if known is None:
@@ -337,7 +337,7 @@ def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line:
         case "COUNT":
             _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
         case "ROOM":
-            if not room_number(arg):
+            if not parse_room_number(arg):
                 raise source.error(
                     line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
                 )
@@ -384,13 +384,13 @@ def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:
             "by `else fallback`",
         )
     condition = parse_predicate(source, " ".join(words[:-2]), line, context.measures)
-    within = source.duration(words[-1], line, "the timeout")
+    within = source.parse_duration_us(words[-1], line, "the timeout")
     if not within:
         raise source.error(line, "the timeout must be greater than zero, as in `within 3s`")
     return Wait(condition, within, fallback, line)
 
 
-def _parse_caption(source: DeckSource, words: list[DeckWord], line: int) -> str:
+def _parse_caption(source: DeckSource, words: list[DeckToken], line: int) -> str:
     if len(words) != 1 or not words[0].quoted:
         raise source.error(line, 'a caption must be in quotes, as in: say "Nobody is in charge."')
     text = words[0].text.replace("\\n", "\n").strip()

@@ -26,11 +26,11 @@ BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
 
 
 def parse_live(
-    source: DeckSource, words: list[str], line: int, pairs: frozenset[str] | None
+    source: DeckSource, words: list[str], line: int, experiment_names: frozenset[str] | None
 ) -> Diagram:
     """Parse the name and arguments of a live diagram, such as `ring` or `pair two-masters`.
 
-    `pairs` contains the valid experiment names. If `pairs` is None, any name is accepted.
+    `experiment_names` contains the valid experiment names. If `experiment_names` is None, any name is accepted.
     """
     if not words:
         raise source.error(line, f"missing diagram name; {suggest_keyword('', LIVES)}")
@@ -53,9 +53,10 @@ def parse_live(
             options[match[1]] = match[2]
     place = _parse_placement(source, options.pop("place", kind.place), line)
     subject = _parse_subject(source, kind, subjects, line)
-    if kind.name == "pair" and pairs is not None and subject not in pairs:
+    if kind.name == "pair" and experiment_names is not None and subject not in experiment_names:
         raise source.error(
-            line, f"unknown experiment {quote(subject)}; {suggest_keyword(subject, pairs)}"
+            line,
+            f"unknown experiment {quote(subject)}; {suggest_keyword(subject, experiment_names)}",
         )
     if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
         hint = suggest_keyword(subject, BEAM_PICTURES)
@@ -80,13 +81,13 @@ def _check_diagram_options(source: DeckSource, diagram: Diagram, line: int) -> N
             f"unknown architecture {quote(diagram.subject)}; {suggest_keyword(diagram.subject, STOPS)}",
         )
     if diagram.kind == "bars":
-        _check_bars(source, diagram.options, line)
+        _check_bar_chart_options(source, diagram.options, line)
     elif (companion := diagram.options.get("with")) is not None and companion not in COMPANIONS:
         hint = suggest_keyword(companion, COMPANIONS)
         raise source.error(line, f"unknown `with` diagram {quote(companion)}; {hint}")
 
 
-def _check_bars(source: DeckSource, options: dict[str, str], line: int) -> None:
+def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: int) -> None:
     bars = {label: value for label, value in options.items() if label not in BAR_OPTIONS}
     for label, value in bars.items():
         if not BAR_VALUE.fullmatch(value):

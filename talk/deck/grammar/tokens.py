@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from difflib import get_close_matches
 from typing import Final, NamedTuple
 
-from talk.deck.limits import replace_controls
+from talk.deck.limits import replace_control_chars
 from talk.deck.model import DeckError, DeckWarning
 
 US: Final[dict[str, int]] = {
@@ -31,7 +31,7 @@ _LISTED_MAX: Final = 40
 """Maximum number of valid keywords that an error message lists."""
 
 
-class DeckWord(NamedTuple):
+class DeckToken(NamedTuple):
     """A token of a deck line. For a quoted token, `text` excludes the quotes."""
 
     text: str
@@ -50,26 +50,26 @@ class DeckSource:
         """Record a warning that the parser ignored or replaced an item on the given line of this
         file.
         """
-        self.warnings.append(DeckWarning(self.path, max(1, line), replace_controls(message)))
+        self.warnings.append(DeckWarning(self.path, max(1, line), replace_control_chars(message)))
 
     def error(self, line: int, message: str) -> DeckError:
         """Return a `DeckError` for a line of this file. Lines are counted from 1."""
         return DeckError(self.path, max(1, line), message)
 
-    def tokenize(self, text: str, line: int) -> list[DeckWord]:
+    def tokenize(self, text: str, line: int) -> list[DeckToken]:
         """Split a line into tokens and drop its comment. Raise `DeckError` for an unclosed quote."""
         if text.lstrip().startswith("#"):
             return []
-        tokens: list[DeckWord] = []
+        tokens: list[DeckToken] = []
         for match in _WORD.finditer(_CURLY_CAPTION.sub(r'\1"\2"', text)):
             if match[2]:
                 raise self.error(
                     line, 'this quotation mark is never closed; end the caption with "'
                 )
             if match[1] is not None:
-                tokens.append(DeckWord(re.sub(r"\\(.)", r"\1", match[1]), quoted=True))
+                tokens.append(DeckToken(re.sub(r"\\(.)", r"\1", match[1]), quoted=True))
             elif not match[0].startswith("#") or match[0][1:2].strip():
-                tokens.append(DeckWord(match[0]))
+                tokens.append(DeckToken(match[0]))
         return tokens
 
     def tokenize_unquoted(self, text: str, line: int) -> list[str]:
@@ -82,7 +82,7 @@ class DeckSource:
             )
         return [word.text for word in tokens]
 
-    def duration(self, text: str, line: int, label: str) -> int:
+    def parse_duration_us(self, text: str, line: int, label: str) -> int:
         """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `label` names the
         value in errors.
         """

@@ -29,9 +29,9 @@ def paint(
     if width < SMALL[0] or height < SMALL[1]:
         page.draw_status_line(height - 1)
     elif width >= WIDE[0] and height >= WIDE[1]:
-        _paint_wide(page)
+        _paint_wide_layout(page)
     else:
-        _paint_narrow(page)
+        _paint_narrow_layout(page)
     return page.frame
 
 
@@ -43,7 +43,7 @@ the cues receive twice as many, because the speaker can't see them in full on th
 """
 
 
-def _paint_wide(painter: PresenterPainter) -> None:
+def _paint_wide_layout(painter: PresenterPainter) -> None:
     """Draw the two-column layout. The notes get a full column, so that the speaker doesn't have to
     scroll.
     """
@@ -53,7 +53,7 @@ def _paint_wide(painter: PresenterPainter) -> None:
     column, side = middle - left - 3, width - middle - 4
     ways = -(-len(moment.fallbacks) // 2)
     bottom = height - 8 - ways  # Reserve rows for the cluster, shortcuts, overview and footer.
-    painter.draw_rule(1)
+    painter.draw_horizontal_rule(1)
     frame.text(1, 2, "NOTES", "muted")
     painter.draw_lines(
         left,
@@ -77,7 +77,7 @@ def _paint_wide(painter: PresenterPainter) -> None:
     for head, lines, available in zip(heads, (claims, cues, words, following), rows, strict=True):
         frame.text(middle, y, head, "muted")
         y = painter.draw_lines(middle + 2, y + 1, y + 1 + available, lines) + 1
-    painter.draw_rule(bottom)
+    painter.draw_horizontal_rule(bottom)
     _paint_cluster_status(painter, bottom + 1)
     for index, way in enumerate(moment.fallbacks):
         x, y = (left, middle)[index % 2], bottom + 2 + index // 2
@@ -85,24 +85,24 @@ def _paint_wide(painter: PresenterPainter) -> None:
         available = (middle - 2 if x == left else width - 1) - x - 3
         frame.text(x + 3, y, clipped(way.text, available), "" if way.available else "faint")
     painter.draw_overview(height - 6)
-    painter.draw_pace(height - 4)
+    painter.draw_schedule_status(height - 4)
     painter.draw_status_line(height - 2)
     painter.draw_footer()
 
 
-def _allocate_rows(wanted: Sequence[int], available: int) -> list[int]:
+def _allocate_rows(wanted_rows: Sequence[int], available_rows: int) -> list[int]:
     """Divide the available rows among the sections of the presenter view. Each section gets its
     minimum, and the remaining rows are assigned round-robin.
     """
-    rows = [min(*pair) for pair in zip(wanted, LEAST, strict=True)]
-    while sum(rows) < available and rows != list(wanted):
+    rows = [min(*pair) for pair in zip(wanted_rows, LEAST, strict=True)]
+    while sum(rows) < available_rows and rows != list(wanted_rows):
         for part in FIRST:
-            if rows[part] < wanted[part] and sum(rows) < available:
+            if rows[part] < wanted_rows[part] and sum(rows) < available_rows:
                 rows[part] += 1
     return rows
 
 
-def _paint_narrow(painter: PresenterPainter) -> None:
+def _paint_narrow_layout(painter: PresenterPainter) -> None:
     frame, moment = painter.frame, painter.moment
     width, height = frame.width, frame.height
     claims = painter.claim_rows(width - 5, show_timings=False)
@@ -119,10 +119,10 @@ def _paint_narrow(painter: PresenterPainter) -> None:
     painter.draw_lines(
         3, 1, cues_at, notes, overflow_label=", ↓ scrolls" if not painter.ascii else ""
     )
-    painter.draw_rule(cues_at)
+    painter.draw_horizontal_rule(cues_at)
     placeholder: list[Runs] = [[("no cues on this slide", "muted")]]
     painter.draw_lines(3, cues_at + 1, claims_at, painter.cue_rows(width - 5, cues) or placeholder)
-    painter.draw_rule(claims_at)
+    painter.draw_horizontal_rule(claims_at)
     painter.draw_lines(3, claims_at + 1, height - below, claims)
     if short:
         painter.draw_status_line(height - 2)
@@ -137,7 +137,7 @@ def _paint_narrow(painter: PresenterPainter) -> None:
         frame.text(after, height - 5, clipped(next_slide.title + live, width - after - 2))
     if moment.states:
         frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
-    painter.draw_pace(height - 4)
+    painter.draw_schedule_status(height - 4)
     painter.draw_status_line(height - 2)
     painter.draw_footer()
 

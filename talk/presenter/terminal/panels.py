@@ -15,7 +15,7 @@ from talk.presenter.model import (
     LineState,
     PresenterMoment,
     Programme,
-    SlideCard,
+    SlideOverviewEntry,
     TalkClocks,
 )
 from talk.presenter.model import StepLine as ModelLine
@@ -45,30 +45,30 @@ def describe_pace(clock: TalkClocks, *, verbose: bool) -> tuple[str, str]:
     return f"on {against}" if against == "plan" else "as rehearsed", "good"
 
 
-def format_minutes(card: SlideCard) -> str:
+def format_minutes(card: SlideOverviewEntry) -> str:
     """Format a slide's expected duration in minutes, such as `2` or `.5`."""
     planned = card.usual_s if card.usual_s is not None else card.plan_s
     return f"{planned / 60:.0f}" if planned >= 57 else f"{planned / 60:.1f}"[1:] if planned else ""
 
 
-def card_label(card: SlideCard) -> str:
+def card_label(card: SlideOverviewEntry) -> str:
     """Return a slide's label in the overview: its number, or `?` and the question's number."""
     return f"?{card.label}" if card.kind == "question" else card.label
 
 
-def visible_range(cells: Sequence[int], current: int, width: int) -> tuple[int, int]:
+def visible_range(item_widths: Sequence[int], current_index: int, width: int) -> tuple[int, int]:
     """Choose the items of a horizontal list that fit in `width` columns, around the item at index
-    `current`.
+    `current_index`.
 
-    `cells` contains each item's width. Return the start index and the exclusive end index.
+    `item_widths` contains each item's width. Return the start index and the exclusive end index.
     """
-    first, last, used = current, current + 1, cells[current]
+    first, last, used = current_index, current_index + 1, item_widths[current_index]
     while True:
         grown = False
-        if last < len(cells) and used + cells[last] <= width:
-            used, last, grown = used + cells[last], last + 1, True
-        if first and used + cells[first - 1] <= width:
-            used, first, grown = used + cells[first - 1], first - 1, True
+        if last < len(item_widths) and used + item_widths[last] <= width:
+            used, last, grown = used + item_widths[last], last + 1, True
+        if first and used + item_widths[first - 1] <= width:
+            used, first, grown = used + item_widths[first - 1], first - 1, True
         if not grown:
             return first, last
 
@@ -151,16 +151,16 @@ class PresenterPainter:
 
     # --- sections --------------------------------------------------------------------------------
 
-    def draw_rule(self, y: int) -> None:
+    def draw_horizontal_rule(self, y: int) -> None:
         self.frame.text(1, y, ("-" if self.ascii else "─") * (self.frame.width - 2), "rule")
 
     def draw_lines(
-        self, x: int, y: int, end: int, lines: Sequence[Runs], *, overflow_label: str = ""
+        self, x: int, y: int, end_y: int, lines: Sequence[Runs], *, overflow_label: str = ""
     ) -> int:
-        """Draw lines from row `y` up to row `end`, and return the next free row. If some lines
+        """Draw lines from row `y` up to row `end_y`, and return the next free row. If some lines
         don't fit, the last row shows how many were omitted.
         """
-        available = end - y
+        available = end_y - y
         shown = list(lines[:available])
         if len(lines) > available > 0:
             left = len(lines) - available + 1
@@ -346,7 +346,7 @@ class PresenterPainter:
         if last < len(cards):
             self.frame.text(x, y, "…", "muted")
 
-    def draw_pace(self, y: int) -> None:
+    def draw_schedule_status(self, y: int) -> None:
         clock = self.moment.clocks
         if not clock.total_s:
             return

@@ -4,9 +4,9 @@ import asyncio
 import sys
 
 from talk.stage.beam.processes import is_elixir_installed
-from talk.stage.beam.recorder import record
+from talk.stage.beam.recorder import record_erlang_session
 
 if __name__ == "__main__":
     if not is_elixir_installed():
         sys.exit("recording requires Elixir (mix) and Erlang")
-    asyncio.run(record())
+    asyncio.run(record_erlang_session())

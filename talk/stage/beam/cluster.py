@@ -19,7 +19,7 @@ from cluster.facts import Fact
 from cluster.input_limits import MIB, read_file
 from talk.pictures.beam import NO_DATA_STATES, BeamResult
 from talk.stage.beam.processes import ENDED, PROJECT, BeamNodes, is_elixir_installed
-from talk.stage.beam.reader import BeamReader
+from talk.stage.beam.reader import BeamOutputParser
 from tui.fold.fold import fold
 from tui.view.model import ClusterView
 
@@ -106,7 +106,7 @@ class BeamCluster:
         self._recording: BeamRecording | None = None
         self._invocation_counts: dict[str, int] = {}
         self._now = 0
-        self._reader = BeamReader()
+        self._reader = BeamOutputParser()
         self._nodes: BeamNodes | None = None
         self._inbox: deque[Timed] = deque()
         """Unprocessed output lines with their timestamps. Lines from a recording can be in the
@@ -149,7 +149,7 @@ class BeamCluster:
             self._starting = asyncio.create_task(self._start())
 
     async def _start(self) -> None:
-        self._reader, self.view, self._modified = BeamReader(), ClusterView(), False
+        self._reader, self.view, self._modified = BeamOutputParser(), ClusterView(), False
         self._invocation_counts.clear()
         self._inbox.clear()
         self._up.clear()
@@ -158,22 +158,22 @@ class BeamCluster:
             self._nodes = BeamNodes(self._on_output)
             try:
                 await self._nodes.start()
-                await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), ahead=True)
+                await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), is_prefetch=True)
                 error_text = "mix exited" if self._exited else ""
             except OSError as error:  # This includes TimeoutError.
                 error_text = str(error) or f"timed out after {UP_WITHIN_S * self.stretch:.0f} s"
             if error_text:
-                await self._fall_back(f"the BEAM nodes did not start: {error_text}")
+                await self._fall_back_to_recording(f"the BEAM nodes did not start: {error_text}")
         else:
-            self._begin_tape()
+            self._start_replay()
 
     async def _await_with_timeout(
-        self, seconds: float, awaitable: Awaitable[_Answer], *, ahead: bool = False
+        self, seconds: float, awaitable: Awaitable[_Answer], *, is_prefetch: bool = False
     ) -> _Answer:
         """Wait for a result, and raise `TimeoutError` after `seconds`. The timeout is longer on a
         slow machine.
 
-        Set `ahead` for work that starts before it is needed. Time then counts toward the timeout
+        Set `is_prefetch` for work that starts before it is needed. Time then counts toward the timeout
         only while a slide is waiting for the nodes.
         """
         waiting, spent = asyncio.ensure_future(awaitable), 0.0
@@ -183,28 +183,28 @@ class BeamCluster:
                 await asyncio.wait([waiting], timeout=1)
                 if waiting.done():
                     return waiting.result()
-                if self._awaited or not ahead:
+                if self._awaited or not is_prefetch:
                     spent += monotonic() - before
             raise TimeoutError
         finally:
             waiting.cancel()
 
-    async def _fall_back(self, reason: str) -> None:
+    async def _fall_back_to_recording(self, reason: str) -> None:
         """Stop the real nodes and continue with the recorded run."""
         self.live, self.error_message = False, reason
         if self._nodes is not None:
             await self._nodes.end()
         self._nodes = None
-        self._begin_tape()
+        self._start_replay()
 
-    def _begin_tape(self) -> None:
+    def _start_replay(self) -> None:
         try:
-            self._replay("")
+            self._queue_recorded_output("")
         except BeamError as error:
             self.error_message = str(error)
             self._reader.result = BeamResult("absent")
 
-    def _replay(self, command: str) -> list[Timed]:
+    def _queue_recorded_output(self, command: str) -> list[Timed]:
         """Queue the recorded output of a command, and return it. Raise `BeamError` if it's
         unavailable.
         """
@@ -248,9 +248,9 @@ class BeamCluster:
             facts += self._reader.on_line(line, at)
         if self._reader.result.state not in NO_DATA_STATES:
             facts += self._reader.poll(now)
-        self._add(facts)
+        self._apply_facts(facts)
 
-    def _add(self, facts: list[Fact]) -> None:
+    def _apply_facts(self, facts: list[Fact]) -> None:
         if facts:
             self.view = fold(self.view, facts)
             self._facts += facts
@@ -266,9 +266,9 @@ class BeamCluster:
             command = " ".join(words)
             self._reader.last = ""
             self._read()  # Process earlier output before the command takes effect.
-            self._add(self._reader.on_command(words, self.now))
+            self._apply_facts(self._reader.on_command(words, self.now))
             if self._nodes is None:
-                await self._wait_for_replay(self._replay(command))
+                await self._wait_for_replay(self._queue_recorded_output(command))
                 return f"{command}, as recorded"
             response = ENDED if self._exited else await self._send_command(self._nodes, words)
             if response == ENDED:
@@ -297,7 +297,7 @@ class BeamCluster:
         else:
             self._now += done + FOLLOWS_US
 
-    async def wait_for_detection(self) -> None:
+    async def wait_for_failure_detection(self) -> None:
         """Wait until all other nodes have detected that the killed node is down.
 
         With a virtual clock, return immediately.
@@ -309,7 +309,7 @@ class BeamCluster:
                 return
             await asyncio.sleep(0.01)
 
-    async def ready(self) -> None:
+    async def reset_nodes(self) -> None:
         """Reset the nodes to their initial state: unconnected, with twelve rooms on one node. Raise
         `BeamError` on failure.
         """
@@ -330,5 +330,5 @@ class BeamCluster:
             await nodes.end()
 
 
-def _timestamp(timed: Timed) -> int:
-    return timed[0]
+def _timestamp(timed_line: Timed) -> int:
+    return timed_line[0]

@@ -88,7 +88,7 @@ class BeamNodes:
         cleanup, self._cleanup = self._cleanup, None
         if process is not None:
             if process.returncode is None:
-                self._signal_nodes()
+                self._kill_nodes()
                 send_signal(process, signal.SIGKILL)
             await process.wait()
         if self._reader_task is not None:
@@ -97,7 +97,7 @@ class BeamNodes:
         if cleanup is not None:
             await asyncio.to_thread(cleanup.close)  # This removes any leftover processes and files.
 
-    def _signal_nodes(self) -> None:
+    def _kill_nodes(self) -> None:
         """Kill the nodes. The controller must still be running, which guarantees that their process
         IDs haven't been reused.
         """

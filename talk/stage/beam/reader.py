@@ -26,7 +26,7 @@ ProcessState = Literal["gone", "paused", "running"]
 SILENCING: Final[dict[str, ProcessState]] = {"kill": "gone", "pause": "paused"}
 
 
-class BeamReader:
+class BeamOutputParser:
     """Converts the output of the Erlang (BEAM) nodes into cluster events (facts).
 
     The commands that are sent to the nodes also produce events. This class does no I/O.
@@ -99,7 +99,7 @@ class BeamReader:
         for (name, room), since in list(self._crashed_at.items()):
             if at_us - since >= RESTART_TIMEOUT_US:
                 del self._crashed_at[name, room]
-                facts.append(self._exited(name, room, "failed", at_us))
+                facts.append(self._room_exited_fact(name, room, "failed", at_us))
         return facts
 
     # --- membership ------------------------------------------------------------------------------
@@ -107,18 +107,18 @@ class BeamReader:
     def _poll_membership(self, at_us: int) -> list[Fact]:
         self._polled_at = at_us
         running = {name: seen for name, seen in self._links.items() if name not in self._faults}
-        opinions = self._mesh.opinions(running, at_us / 1e6)
+        opinions = self._mesh.build_membership_views(running, at_us / 1e6)
         rows = {
             name: PolledNode(name, opinions[name], engine=f"Erlang/OTP {self.result.release}")
             for name in running
         }
         silent = {name: f"fault injected: {fault}" for name, fault in self._faults.items()}
         for name, fault in self._faults.items():
-            self._update_down_notice(name, fault, running, at_us)
+            self._update_detection_time(name, fault, running, at_us)
         engine_info = EngineInfo("Erlang", POLL_INTERVAL_US, (), suspects=False)
         return self._differ.diff(Poll(at_us, POLL_INTERVAL_US, rows, silent, engine_info))
 
-    def _update_down_notice(
+    def _update_detection_time(
         self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at_us: int
     ) -> None:
         """Update the measured time that the other nodes take to detect a killed or paused node."""
@@ -148,10 +148,10 @@ class BeamReader:
         facts: list[Fact] = []
         for room in sorted(before - rooms):
             if room in elsewhere:
-                facts.append(self._exited(name, room, "lost", at_us))
+                facts.append(self._room_exited_fact(name, room, "lost", at_us))
             else:
                 self._crashed_at[name, room] = at_us
-                facts.append(self._exited(name, room, "crashed", at_us))
+                facts.append(self._room_exited_fact(name, room, "crashed", at_us))
         for room in sorted(rooms - before):
             crashed = self._crashed_at.pop((name, room), None) is not None
             facts.append(
@@ -170,7 +170,7 @@ class BeamReader:
         gone = self._crashed_at.pop((name, room), None) is not None
         self._rooms_by_node[name] |= {room}
         return [
-            *([] if gone else [self._exited(name, room, "crashed", at_us)]),
+            *([] if gone else [self._room_exited_fact(name, room, "crashed", at_us)]),
             self._room_started_fact(name, room, "crashed", duration_us, at_us),
         ]
 
@@ -186,7 +186,7 @@ class BeamReader:
         token = Token(self._token, name, 1)
         return self._fact(name, at_us, RoomStarted(room, "quiz", token, reason, 0, duration_us))
 
-    def _exited(
+    def _room_exited_fact(
         self, name: NodeId, room: str, reason: Literal["crashed", "lost", "failed"], at_us: int
     ) -> Fact:
         return self._fact(name, at_us, RoomExited(room, Token(self._token, name, 1), reason))

@@ -34,11 +34,11 @@ RECORDED_COMMANDS: Final = (  # verbatim
 """The commands to record, as (seconds to record, command)."""
 
 
-async def record() -> None:
+async def record_erlang_session() -> None:
     """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
-    def hear(line: str) -> None:
+    def on_output_line(line: str) -> None:
         nonlocal began
         if line.startswith("up "):
             _, release, elixir, _ = line.split()
@@ -49,7 +49,7 @@ async def record() -> None:
             print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
 
     up = asyncio.Event()
-    nodes = BeamNodes(hear)
+    nodes = BeamNodes(on_output_line)
     try:
         await nodes.start()
         await up.wait()

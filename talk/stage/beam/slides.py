@@ -23,7 +23,7 @@ peers have dropped it.
 """
 
 
-class BeamStage:
+class BeamSlideController:
     """Manages the Erlang (BEAM) nodes during a talk.
 
     The nodes start a few slides before they are needed, and are reset for each slide that acts on
@@ -58,18 +58,18 @@ class BeamStage:
         self._last = max((place for place in main_indexes if self._comparing[place]), default=-1)
         self._place = current
 
-    def enter(self, slide_index: int) -> None:
+    def enter_slide(self, slide_index: int) -> None:
         """Prepare the BEAM nodes for the slide at index `slide_index`."""
         is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
         if self._comparing[slide_index] and not self._acting[slide_index]:
             if not self._compared or is_restart:
                 self._compared = True
-                self._enqueue(self._compare)
+                self._enqueue_task(self._run_kill_and_pause_demo)
             if slide_index == self._last:
-                self._enqueue(self._end)
+                self._enqueue_task(self._skip_to_pause_detection)
         elif self._acting[slide_index]:
             self._compared = False
-            self._enqueue(self.cluster.ready)
+            self._enqueue_task(self.cluster.reset_nodes)
         elif any(self._used[slide_index : slide_index + 1 + AHEAD]):
             self.cluster.begin()
 
@@ -99,29 +99,31 @@ class BeamStage:
         if self._task is not None:
             await asyncio.wait([self._task])
 
-    async def _compare(self) -> None:
-        await self.cluster.ready()
+    async def _run_kill_and_pause_demo(self) -> None:
+        await self.cluster.reset_nodes()
         await self.cluster.perform(("link",))
         await self.cluster.perform(("kill", "n3"))
-        await self.cluster.wait_for_detection()
+        await self.cluster.wait_for_failure_detection()
         await self.cluster.perform(("pause", "n2"))
         self.cluster.pass_time(SEEN_US)
 
-    async def _end(self) -> None:
+    async def _skip_to_pause_detection(self) -> None:
         """Advance the virtual clock until the other nodes consider the paused node disconnected."""
         self.cluster.pass_time(ENDS_US)
 
-    def _enqueue(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
+    def _enqueue_task(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
         self._task = asyncio.create_task(self._run_after(self._task, work))
 
     async def _run_after(
-        self, before: asyncio.Task[None] | None, work: Callable[[], Coroutine[None, None, None]]
+        self,
+        previous_task: asyncio.Task[None] | None,
+        work: Callable[[], Coroutine[None, None, None]],
     ) -> None:
-        """Run `work` after the task `before` has finished. Store any error for the diagram to
+        """Run `work` after the task `previous_task` has finished. Store any error for the diagram to
         display.
         """
-        if before is not None:
-            await asyncio.gather(before, return_exceptions=True)
+        if previous_task is not None:
+            await asyncio.gather(previous_task, return_exceptions=True)
         try:
             await work()
         except (BeamError, OSError) as error:

@@ -56,8 +56,8 @@ def paint_body(frame: Frame, stage: StageScene, box: Box) -> None:
     stage = _with_code_if_it_fits(stage, box)
     if stage.live is None:
         _paint_text_only(frame, stage, box)
-    elif _is_beside(stage, stage.live, box):
-        _paint_beside(frame, stage, stage.live, box)
+    elif _is_diagram_beside_text(stage, stage.live, box):
+        _paint_side_by_side(frame, stage, stage.live, box)
     else:
         _paint_stacked(frame, stage, stage.live, box)
 
@@ -71,7 +71,7 @@ def _with_code_if_it_fits(stage: StageScene, box: Box) -> StageScene:
         return stage
     together = replace(stage, keeps_code=True)
     results = [*lay_out_caption(stage, box.width), *lay_out_claims(stage, box.width)]
-    rows = box.height - len(_text(together, box.width)) - len(results)
+    rows = box.height - len(_lay_out_slide_text(together, box.width)) - len(results)
     return together if rows >= ROWS_BELOW_CODE.get(live.kind, PICTURE_ROOMY + 2) else stage
 
 
@@ -79,7 +79,7 @@ def _main_blocks(stage: StageScene) -> list[Block]:
     return [block for block in stage.blocks if not block.footnote]
 
 
-def _text(stage: StageScene, width: int, spacing: int = 0) -> list[Line]:
+def _lay_out_slide_text(stage: StageScene, width: int, spacing: int = 0) -> list[Line]:
     blocks = _main_blocks(stage)
     return lay_out_columns(blocks, stage.slide.columns, stage.step, width, spacing=spacing)
 
@@ -100,9 +100,9 @@ def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
     results = _joined(lay_out_caption(stage, box.width), lay_out_claims(stage, box.width))
     available = box.height - (len(results) + 1 if results else 0)
     widest = 1 if stage.slide.centred or box.height < 24 else AIR_MAX
-    layouts = (_text(stage, box.width, spacing) for spacing in range(widest, 0, -1))
+    layouts = (_lay_out_slide_text(stage, box.width, spacing) for spacing in range(widest, 0, -1))
     lines = next((lines for lines in layouts if len(lines) + 2 <= available), None)
-    lines = (lines or _text(stage, box.width))[: max(0, available)]
+    lines = (lines or _lay_out_slide_text(stage, box.width))[: max(0, available)]
     heading = (
         _heading(frame, stage, box.width, available - len(lines)) if stage.slide.centred else []
     )
@@ -144,17 +144,17 @@ def _block_title(title: str, width: int, height: int) -> list[Line]:
     return []
 
 
-def _is_beside(stage: StageScene, diagram: Diagram, box: Box) -> bool:
+def _is_diagram_beside_text(stage: StageScene, diagram: Diagram, box: Box) -> bool:
     if diagram.place != "right" or "with" in diagram.options:
         return False
     if any(block.kind in ("code", "table") or block.column for block in stage.blocks):
         return False
     if diagram.kind in ROUND_DIAGRAMS:
         return box.width >= ROUND_BESIDE_MIN
-    return box.width >= BESIDE_MIN and len(_text(stage, box.width)) >= LONG_TEXT_ROWS
+    return box.width >= BESIDE_MIN and len(_lay_out_slide_text(stage, box.width)) >= LONG_TEXT_ROWS
 
 
-def _paint_beside(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
+def _paint_side_by_side(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
     picture_width = 2 * box.height + 8 if diagram.kind in ROUND_DIAGRAMS else box.width * 3 // 5
     left, right = box.split_left(max(TEXT_MIN + 2, box.width - picture_width))
     left = left.inset(max(0, left.width - TEXT_MAX) // 2, 0)
@@ -171,14 +171,14 @@ def _paint_beside(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -
 
 def _paint_stacked(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) -> None:
     """Draw the text at the top, the diagram in the middle, and the results at the bottom."""
-    text = _text(stage, box.width) if diagram.place != "whole" else []
+    text = _lay_out_slide_text(stage, box.width) if diagram.place != "whole" else []
     text = text[: max(0, box.height - PICTURE_MIN)]
     caption = lay_out_caption(stage, box.width)
     results = [*caption, *lay_out_claims(stage, box.width)]
     if box.height - len(text) - len(results) < PICTURE_MIN:
         results = [*caption, *lay_out_claims(stage, box.width, limit=3)]
     rows = box.height - len(text) - len(results)
-    spare_rows = rows - _comfortable_rows(diagram, rows)
+    spare_rows = rows - _preferred_diagram_rows(diagram, rows)
     below = 1 if results and spare_rows >= 1 else 0
     above = 1 if text and spare_rows - below >= 1 else 0
     rows = max(0, min(rows - above - below, ROWS_MAX.get(diagram.kind, rows)))
@@ -188,12 +188,12 @@ def _paint_stacked(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) 
     draw_lines(frame, results, box.x, y + rows + below, box.bottom)
 
 
-def _comfortable_rows(diagram: Diagram, available: int) -> int:
+def _preferred_diagram_rows(diagram: Diagram, available_rows: int) -> int:
     """Return the number of rows to reserve for a diagram. Only rows beyond this number can be used
     as blank space between the diagram and the text.
     """
     if "rooms" in (diagram.kind, diagram.subject):
-        return LARGE_TILES_ROWS if available >= LARGE_TILES_ROWS else PICTURE_MIN + 4
+        return LARGE_TILES_ROWS if available_rows >= LARGE_TILES_ROWS else PICTURE_MIN + 4
     return min(PICTURE_ROOMY, ROWS_MAX.get(diagram.kind, PICTURE_ROOMY))
 
 

@@ -63,16 +63,16 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
     position = f"{slide_position(stage.slide, stage.total)}   {elapsed(stage.elapsed_s)}"
     frame.right(right, y, position, "muted")
     urgent = stage.typed or stage.notice or stage.preparing
-    source_end = _paint_source(frame, stage, y, brief=bool(urgent))
+    source_end = _paint_data_source_label(frame, stage, y, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
-    text = urgent or _progress(stage, middle.width)
+    text = urgent or _progress_dots(stage, middle.width)
     if middle.width > 12 and text:
         x = (frame.width - text_width(text)) // 2
         x = max(middle.x, min(x, middle.right - text_width(text)))
         frame.text(x, y, fit(text, middle.width), "accent" if urgent else "muted")
 
 
-def _paint_source(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> int:
+def _paint_data_source_label(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> int:
     """Draw the label that names the source of the diagram's data, and return the next free column.
     If `brief` is set, omit the details of the source unless the source is a recording.
     """
@@ -86,7 +86,7 @@ def _paint_source(frame: Frame, stage: StageScene, y: int, *, brief: bool) -> in
     return x
 
 
-def _progress(stage: StageScene, width: int) -> str:
+def _progress_dots(stage: StageScene, width: int) -> str:
     """Return a progress indicator that has one dot for each part of the talk.
 
     The dots up to the current part are filled, and the name of the current part follows them if it

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Final
 
 from talk.deck.model import Block, line_text
-from talk.pictures.code import highlighted
-from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, split_at
+from talk.pictures.code import highlight_syntax
+from talk.stage.layout.lines import Line, Span, block_width, line_width, plain_text, split_at_width
 from tui.draw.frame import Ink
 from tui.view.text_width import text_width
 
@@ -24,7 +24,7 @@ def lay_out_code(block: Block, step: int, width: int, *, padded: bool = False) -
 
     Highlighted lines get a bar and a brighter background, and the other lines are dimmed.
     """
-    source = highlighted(tuple(map(line_text, block.lines)), block.language)
+    source = highlight_syntax(tuple(map(line_text, block.lines)), block.language)
     lines = [[Span(text, Ink(role)) for text, role in parts] for parts in source]
     gutter = len(str(len(lines))) + 1 if block.line_numbers else 0
     margin = 2 if block_width(lines) + gutter + 4 <= width else 1
@@ -62,9 +62,9 @@ def _wrap_code(line: Line, width: int) -> list[Line]:
     indent = " " * min(len(text) - len(text.lstrip(" ")), width // 4)
     rows: list[Line] = []
     while line_width(line) > width:
-        head = plain_text(split_at(line, width)[0])
+        head = plain_text(split_at_width(line, width)[0])
         after_space = text_width(head[: head.rfind(" ") + 1])
-        row, rest = split_at(line, after_space if after_space > width // 2 else width)
+        row, rest = split_at_width(line, after_space if after_space > width // 2 else width)
         rows.append(row)
         line = [Span(indent + CONTINUATION, Ink("faint")), *rest]
     return [*rows, line]

@@ -58,41 +58,41 @@ def centred(lines: Iterable[Line], width: int) -> list[Line]:
     return [indented([line], (width - line_width(line)) // 2)[0] for line in lines]
 
 
-def centred_block(lines: Sequence[Line], width: int) -> list[Line]:
+def centre_block(lines: Sequence[Line], width: int) -> list[Line]:
     """Centre a block of lines by indenting all of them equally, so that they stay left-aligned."""
     return indented(lines, (width - block_width(lines)) // 2)
 
 
-def wrap(lines: Iterable[Sequence[Run]], width: int, base: Ink = INKS[""]) -> list[Line]:
-    """Wrap a paragraph at spaces. `base` is the style of text that has no style of its own.
+def wrap(lines: Iterable[Sequence[Run]], width: int, base_style: Ink = INKS[""]) -> list[Line]:
+    """Wrap a paragraph at spaces. `base_style` is the style of text that has no style of its own.
 
     A word that is wider than `width` is broken, as is text in a script without spaces.
     """
     width = max(WRAP_MIN, width)
     wrapped: list[Line] = []
     line: Line = []
-    for word in _words(lines, base):
+    for word in _split_words(lines, base_style):
         if line and line_width(line) + 1 + line_width(word) <= width:
-            space = word[0].ink if word[0].ink == line[-1].ink else base
+            space = word[0].ink if word[0].ink == line[-1].ink else base_style
             line += [Span(" ", space), *word]
             continue
         wrapped += [line] if line else []
         line = word
         while line_width(line) > width:
-            head, line = split_at(line, width)
+            head, line = split_at_width(line, width)
             wrapped.append(head)
     return [*wrapped, line] if line else wrapped
 
 
-def wrap_balanced(lines: Sequence[Sequence[Run]], width: int, base: Ink) -> list[Line]:
+def wrap_balanced(lines: Sequence[Sequence[Run]], width: int, base_style: Ink) -> list[Line]:
     """Wrap a short paragraph into lines of similar length. Prefer line breaks that follow
     punctuation.
     """
-    greedy = wrap(lines, width, base)
+    greedy = wrap(lines, width, base_style)
     if len(greedy) < 2:
         return greedy
-    narrowest = max(block_width(_words(lines, base)), width // 3)
-    layouts = (wrap(lines, narrower, base) for narrower in range(narrowest, width))
+    narrowest = max(block_width(_split_words(lines, base_style)), width // 3)
+    layouts = (wrap(lines, narrower, base_style) for narrower in range(narrowest, width))
 
     def cost(layout: list[Line]) -> tuple[int, int]:
         breaks = sum(plain_text(line)[-1] not in ".,:;?!" for line in layout[:-1])
@@ -101,7 +101,7 @@ def wrap_balanced(lines: Sequence[Sequence[Run]], width: int, base: Ink) -> list
     return min([greedy, *(layout for layout in layouts if len(layout) == len(greedy))], key=cost)
 
 
-def _words(lines: Iterable[Sequence[Run]], base: Ink) -> list[Line]:
+def _split_words(lines: Iterable[Sequence[Run]], base_style: Ink) -> list[Line]:
     """Split styled text at spaces. A word has several spans if the style changes within it."""
     words: list[Line] = []
     for runs in lines:
@@ -111,11 +111,11 @@ def _words(lines: Iterable[Sequence[Run]], base: Ink) -> list[Line]:
                 if index:
                     words.append([])
                 if part:
-                    words[-1].append(Span(part, INKS[style] if style else base))
+                    words[-1].append(Span(part, INKS[style] if style else base_style))
     return [word for word in words if word]
 
 
-def split_at(line: Line, width: int) -> tuple[Line, Line]:
+def split_at_width(line: Line, width: int) -> tuple[Line, Line]:
     """Split a line into the longest part that fits in `width`, and the rest."""
     for index, span in enumerate(line):
         if text_width(span.text) > width:
@@ -126,9 +126,9 @@ def split_at(line: Line, width: int) -> tuple[Line, Line]:
     return line, []
 
 
-def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end: int) -> int:
-    """Draw lines from row `y`, stopping before row `end`, and return the next free row."""
-    visible = lines[: max(0, min(end, frame.height) - y)]
+def draw_lines(frame: Frame, lines: Sequence[Line], x: int, y: int, end_y: int) -> int:
+    """Draw lines from row `y`, stopping before row `end_y`, and return the next free row."""
+    visible = lines[: max(0, min(end_y, frame.height) - y)]
     for row, line in enumerate(visible, y):
         column = x
         for text, ink in line:

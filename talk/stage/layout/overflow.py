@@ -46,16 +46,16 @@ def find_overflow(
     """
     seen: set[tuple[int, str]] = set()
     for width, height in SIZES:
-        for live, caption in _combinations(slide):
-            stage = _revealed_scene(slide, parts, live, caption)
-            for line, problem in _find_missing(stage, caption, paint(stage, width, height)):
+        for live, caption in _diagram_caption_pairs(slide):
+            stage = _fully_revealed_scene(slide, parts, live, caption)
+            for line, problem in _find_cut_off_text(stage, caption, paint(stage, width, height)):
                 message = f"{problem} at {width}x{height}"
                 if (line, message) not in seen:
                     seen.add((line, message))
                     yield LintWarning(line, message, "overflow", slide.path)
 
 
-def _combinations(slide: Slide) -> Iterator[tuple[Diagram | None, Say | None]]:
+def _diagram_caption_pairs(slide: Slide) -> Iterator[tuple[Diagram | None, Say | None]]:
     """Yield every combination of a slide's diagrams and captions, including combinations that never
     occur during the talk.
     """
@@ -66,7 +66,7 @@ def _combinations(slide: Slide) -> Iterator[tuple[Diagram | None, Say | None]]:
             yield live, caption
 
 
-def _revealed_scene(
+def _fully_revealed_scene(
     slide: Slide, parts: tuple[str, ...], diagram: Diagram | None, caption: Say | None
 ) -> StageScene:
     return StageScene(
@@ -86,19 +86,19 @@ def _revealed_scene(
     )
 
 
-def _find_missing(
+def _find_cut_off_text(
     stage: StageScene, caption: Say | None, frame: Frame
 ) -> Iterator[tuple[int, str]]:
     text = "\n".join(frame.lines()).replace(HIGHLIGHT_MARK, " ").replace(CONTINUATION, " ")
     unbroken = "".join(text.split())
-    parts = list(_parts(stage, caption))
+    parts = list(_expected_text_parts(stage, caption))
     expected = Counter(
         word
         for _, _, words in parts
         for word in words
         if text_width(word) < LONG_WORD or word not in unbroken
     )
-    missing = expected - Counter(_words([text]))
+    missing = expected - Counter(_split_words([text]))
     # A slide is cut from its end, so the last part that contains a missing word has lost it.
     for line, description, words in reversed(parts):
         if lost := [word for word in words if word in missing]:
@@ -108,17 +108,17 @@ def _find_missing(
         yield stage.live.line, f"{stage.live.kind} has too few rows to show anything"
 
 
-def _parts(stage: StageScene, caption: Say | None) -> Iterator[OverflowPart]:
+def _expected_text_parts(stage: StageScene, caption: Say | None) -> Iterator[OverflowPart]:
     slide = stage.slide
-    yield slide.line, "the title", _words([slide.title])
-    yield slide.line, "the subtitle", _words([slide.subtitle])
+    yield slide.line, "the title", _split_words([slide.title])
+    yield slide.line, "the subtitle", _split_words([slide.subtitle])
     for block in stage.blocks if stage.live is None or stage.live.place != "whole" else ():
         kind = "item" if block.kind == "number" else block.kind
-        yield block.line, f"this {kind}", _words(block_texts(block))
+        yield block.line, f"this {kind}", _split_words(block_texts(block))
     for judgement in listed_claims(stage):
-        yield judgement.claim.line, "this claim", _words([judgement.text])
+        yield judgement.claim.line, "this claim", _split_words([judgement.text])
     if caption is not None:
-        yield caption.line, "this caption", _words([caption.text])
+        yield caption.line, "this caption", _split_words([caption.text])
 
 
 def block_texts(block: Block) -> list[str]:
@@ -126,5 +126,5 @@ def block_texts(block: Block) -> list[str]:
     return [*map(line_text, block.lines), *(cell for row in block.rows for cell in row)]
 
 
-def _words(texts: Iterable[str]) -> list[str]:
+def _split_words(texts: Iterable[str]) -> list[str]:
     return [word.strip(QUOTES) for text in texts for word in text.split()]

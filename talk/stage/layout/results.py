@@ -11,7 +11,7 @@ from talk.stage.layout.lines import Line, Span, centred, indented, wrap
 from talk.stage.layout.scene import StageScene
 from tui.draw.frame import Ink
 from tui.draw.panel import first_fitting, fit
-from tui.view.text_width import pad, text_width
+from tui.view.text_width import pad_to_width, text_width
 
 CLAIMS_MAX: Final = 8
 CAPTION_MAX: Final = 2
@@ -84,7 +84,7 @@ def lay_out_claims(
         ink = Ink(role_of(judgement), bold=True)
         mark = Span(mark_of(judgement, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
         if is_table:
-            text = Span(pad(judgement.text, text_column + 2), Ink("title"))
+            text = Span(pad_to_width(judgement.text, text_column + 2), Ink("title"))
             lines.append([mark, text, Span(value, ink)])
         else:
             lines.append([mark, Span(fit(judgement.text, width - 2), Ink("title"))])
@@ -103,12 +103,12 @@ def _format_value(result: ClaimResult, now: int, width: int) -> str:
         return first_fitting([full, short and f"{short} so far"], width) or fit("waiting", width)
     is_predicted = result.claim.predicted and result.state == "held"
     variants = [full, f"{short}, as predicted" if short and is_predicted else short, short]
-    if short and _is_clear_without_details(result):
+    if short and _should_hide_details(result):
         variants = variants[1:]
     return first_fitting(variants, width) or fit(full, width)
 
 
-def _is_clear_without_details(result: ClaimResult) -> bool:
+def _should_hide_details(result: ClaimResult) -> bool:
     """Return whether the details of a passed claim would only distract the audience.
 
     Such details are the number of reports that were searched for an event, and the time that it

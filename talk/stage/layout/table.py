@@ -18,7 +18,7 @@ HEADS: Final = {"Don't": "bad", "Don’t": "bad", "Do": "good"}
 """Colour role of a column of a table or a slide, by its heading."""
 
 
-def heading_role(heading: str) -> str:
+def do_or_dont_style(heading: str) -> str:
     """Return the colour role for a column whose heading is "Do" or "Don't". Return an empty string
     for any other heading.
     """
@@ -40,13 +40,13 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
     while sum(widths) + GAP_MIN * (count - 1) > width and max(widths) > CELL_MIN:
         widths[widths.index(max(widths))] -= 1
     gap = max(GAP_MIN, min(GAP_MAX, (width - sum(widths)) // max(1, count - 1)))
-    roles = [heading_role(heading) for heading in texts[0]]
+    roles = [do_or_dont_style(heading) for heading in texts[0]]
     aligns = [*block.aligns, *[""] * count]
     lines: list[Line] = []
     for number, row in enumerate(cells):
         lines += blank_lines(spacing if number > 1 else 0)
         columns = [
-            wrap([cell], widths[column], _cell_ink(roles[column], number, column))
+            wrap([cell], widths[column], _cell_style(roles[column], number, column))
             for column, cell in enumerate([*row, *[()] * count][:count])
         ]
         for index in range(max(1, *map(len, columns))):
@@ -54,20 +54,20 @@ def lay_out_table(block: Block, width: int, spacing: int) -> list[Line]:
             for column, wrapped in enumerate(columns):
                 content = wrapped[index] if index < len(wrapped) else []
                 line += [Span(" " * gap)] if column else []
-                line += _aligned(content, widths[column], aligns[column])
+                line += _align_cell(content, widths[column], aligns[column])
             lines.append(line)
         if number == 0:
             lines.append([Span("─" * min(width, line_width(lines[-1])), Ink("border"))])
     return lines
 
 
-def _cell_ink(role: str, row: int, column: int) -> Ink:
+def _cell_style(role: str, row: int, column: int) -> Ink:
     if row == 0:
         return Ink(role or "accent", bold=True)
     return Ink(role or ("title" if column == 0 else ""))
 
 
-def _aligned(content: Line, width: int, align: str) -> Line:
+def _align_cell(content: Line, width: int, align: str) -> Line:
     spare = width - line_width(content)
     before = {"right": spare, "center": spare // 2}.get(align, 0)
     return [Span(" " * before), *content, Span(" " * (spare - before))]

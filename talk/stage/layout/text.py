@@ -15,14 +15,14 @@ from talk.stage.layout.lines import (
     Span,
     blank_lines,
     block_width,
+    centre_block,
     centred,
-    centred_block,
     indented,
     line_width,
     wrap,
     wrap_balanced,
 )
-from talk.stage.layout.table import heading_role, lay_out_table
+from talk.stage.layout.table import do_or_dont_style, lay_out_table
 from tui.draw.frame import Ink
 
 PROSE_MAX: Final = 90
@@ -66,7 +66,7 @@ def _centre(blocks: Sequence[Block], laid_out: list[list[Line]], width: int) -> 
     result: list[list[Line]] = []
     for block, rows in pairs:
         if block.kind in _BOX_KINDS:
-            result.append(centred_block(rows, width))
+            result.append(centre_block(rows, width))
         elif is_short:
             ink = _paragraph_ink(block)
             result.append(centred(wrap_balanced(block.lines, min(width, PROSE_MAX), ink), width))
@@ -137,7 +137,7 @@ def lay_out_columns(
 def _lay_out_column(blocks: Sequence[Block], step: int, width: int, spacing: int) -> list[Line]:
     """Lay out one column. A column whose heading is "Don't" is red, and one with "Do" is green."""
     lines = lay_out_blocks(blocks, step, width, spacing=spacing, centre=False)
-    role = heading_role(line_text(blocks[0].lines[0])) if blocks and blocks[0].lines else ""
+    role = do_or_dont_style(line_text(blocks[0].lines[0])) if blocks and blocks[0].lines else ""
     if not role:
         return lines
     return [[Span(text, ink._replace(fg=role)) for text, ink in line] for line in lines]

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
 from cluster.sim.interactive.commands import ManualFault, Play, Setup
 from cluster.sim.interactive.session import WatchSession
@@ -32,14 +32,14 @@ def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
             answer = session.answer(Play(at, 10_000_000))
             behind = answer.behind
             for fact in answer.facts:
-                log = advance(log, fact)
+                log = update_incident_log(log, fact)
         if at >= then:
             verb, name = rng.choice(HURTING + MENDING), f"n{rng.randint(1, 3)}"
             answer = session.answer(ManualFault(verb, "" if verb in ("undo", "heal") else name))
             if verb in HURTING and answer.message:
                 hurt.add(NodeId(name))
             for fact in answer.facts:
-                log = advance(log, fact)
+                log = update_incident_log(log, fact)
             then = at + rng.randint(1, 14) * 500 * MS
         failed = {incident.subject for incident in log.incidents}
         assert failed <= hurt, f"at {(at - START) / SECOND} s"

@@ -8,7 +8,7 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, advance
+from cluster.analysis.incidents.log import INCIDENTS_MAX, IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, StageName
 from cluster.facts import (
     Fact,
@@ -57,7 +57,7 @@ def incident_log_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
     book = IncidentLog()
     for fact in facts:
         if fact.at <= until:
-            book = advance(book, fact)
+            book = update_incident_log(book, fact)
     return book
 
 
@@ -504,7 +504,7 @@ def test_number_of_retained_incidents_is_bounded() -> None:
         at = START + (10 + round_) * SECOND
         born = Fact(N4, at, 1, at, 0, NodeStarted("demo", 9, 0))
         for fact in (born, Fact(LAB, 1, round_ + 1, at + 1, 0, FaultInjected("kill", N4))):
-            book = advance(book, fact)
+            book = update_incident_log(book, fact)
     assert len(book.incidents) == INCIDENTS_MAX
 
 
@@ -515,7 +515,7 @@ def test_number_of_retained_incidents_is_bounded() -> None:
 def test_stages_never_end_before_they_begin_or_wait_after_they_end(tell: Tell) -> None:
     book = IncidentLog()
     for fact in tell():
-        book = advance(book, fact)
+        book = update_incident_log(book, fact)
         for incident in book.incidents:
             _check(incident)
 

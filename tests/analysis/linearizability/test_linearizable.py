@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from cluster.analysis.history import ClientOperation
 from cluster.analysis.linearizability.check import (
     KeyVerdict,
-    check_key,
+    check_key_linearizable,
     check_linearizable,
     with_final_reads,
 )
@@ -27,7 +27,7 @@ from tests.analysis.linearizability.every_order import has_an_order
 
 
 def check_history(*operations: ClientOperation, complete: bool = True) -> KeyVerdict:
-    return check_key("k", list(story(*operations)), complete=complete)
+    return check_key_linearizable("k", list(story(*operations)), complete=complete)
 
 
 def anomaly(*operations: ClientOperation) -> tuple[str, list[int]]:
@@ -173,10 +173,10 @@ def test_search_that_exceeds_its_limit_is_undecided() -> None:
     assert find_order(operations, 0).answer == "undecided"
     ops = [write(f"v{n}", 0, 1_000 + n) for n in range(6)] + [delete(0, 1_000)]
     ops += [read(2_000, 2_001, "v1"), read(2_002, 2_003)]
-    verdict = check_key("k", list(story(*ops)), states_max=3)
+    verdict = check_key_linearizable("k", list(story(*ops)), states_max=3)
     assert verdict.linearizable == "undecided"
     assert verdict.anomaly is None
-    assert check_key("k", list(story(*ops))).linearizable == "no"
+    assert check_key_linearizable("k", list(story(*ops))).linearizable == "no"
 
 
 def test_keys_are_checked_separately_and_counters_are_skipped() -> None:
@@ -259,7 +259,7 @@ def test_history_of_a_correct_register_is_linearizable(deletes: float) -> None:
     for seed in range(60):
         print(f"seed {seed}")
         operations = sequential(Random(seed), 120, 5, deletes)
-        verdict = check_key("k", list(operations))
+        verdict = check_key_linearizable("k", list(operations))
         assert verdict.linearizable == "yes", verdict
         assert not find_contradiction(operations)
 
@@ -282,7 +282,7 @@ def test_injected_stale_read_is_detected() -> None:
             continue
         place, read_, old = Random(seed).choice(late)
         operations[place] = replace(read_, read_values=(old.value,))
-        verdict = check_key("k", operations)
+        verdict = check_key_linearizable("k", operations)
         assert verdict.linearizable == "no"
         assert verdict.anomaly is not None
         assert not has_an_order(verdict.anomaly.operations)
@@ -322,7 +322,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 @given(histories())
 def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, ...]) -> None:
     truth = has_an_order(operations)
-    verdict = check_key("k", list(operations))
+    verdict = check_key_linearizable("k", list(operations))
     assert verdict.linearizable == ("yes" if truth else "no")
     assert find_order(steps_of(operations), 10_000).answer == verdict.linearizable
     if find_contradiction(operations):
@@ -372,7 +372,7 @@ def test_two_thousand_operations_of_eight_clients_are_checked_quickly(deletes: f
     print(f"seed {seed}")
     operations = list(sequential(Random(seed), 2_000, 8, deletes))
     began = process_time()
-    verdict = check_key("k", operations)
+    verdict = check_key_linearizable("k", operations)
     took = process_time() - began
     print(f"{took:.3f} s, {verdict.states} states")
     assert verdict.linearizable == "yes"
@@ -394,7 +394,7 @@ def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
             *operations[place + 1 :],
         ]
         began = process_time()
-        verdict = check_key("k", wrong)
+        verdict = check_key_linearizable("k", wrong)
         took = process_time() - began
         assert took < 4.0  # 0.2 s on an idle machine; the target is 2 s
         if verdict.anomaly is not None:

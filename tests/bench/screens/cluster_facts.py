@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.config import SECOND
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchAnswer, WatchOrder
+from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchOrder, WatchResponse
 from cluster.sim.interactive.session import WatchSession
 
 WARM_UP_US = 8 * SECOND
@@ -24,7 +24,7 @@ def simulate(
     before: list[Fact] = []
     after: list[Fact] = []
 
-    def ask(order: WatchOrder) -> WatchAnswer:
+    def ask(order: WatchOrder) -> WatchResponse:
         answer = session.answer(order)
         (before if answer.now - began <= WARM_UP_US else after).extend(answer.facts)
         return answer

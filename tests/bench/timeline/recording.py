@@ -23,7 +23,7 @@ from random import Random
 from time import perf_counter, process_time
 
 from tests.bench.timeline.tape import resident_mb, rounds
-from tui.dashboard.heap import configure_collector
+from tui.dashboard.heap import configure_gc
 from tui.recording.reader import Recording
 from tui.recording.rec_format import HEAD, MAGIC
 from tui.recording.writer import Recorder
@@ -75,7 +75,7 @@ def timed(act: Callable[[], object]) -> tuple[float, float]:
 
 def read(path: Path) -> dict[str, float]:
     """Open a recording, and seek to several times."""
-    configure_collector()
+    configure_gc()
     opened: list[Recording] = []
     wall, cpu = timed(lambda: opened.append(Recording(path)))
     random = Random(2)

@@ -9,16 +9,16 @@ import pytest
 
 import masterless
 from cluster.config import DEMO
-from cluster.streams.pipeline import invalid_reason
+from cluster.streams.pipeline import spec_error_message
 from cluster.values.pipelines import FlowSpec
 from tests.cli.scenarios import called, quiz, stage_reply
 from tui.cli.commands.flow import pipeline_request
-from tui.cli.text.flow import PipelineWatch, merge_flows, queued_items, stalled_pipelines
+from tui.cli.text.flow import PipelineWatch, count_queued_items, merge_flows, stalled_pipelines
 
 
 def test_options_produce_a_valid_pipeline() -> None:
     spec = quiz("--way", "shed", "--rate", "500", "--cost-ms", "2", "--limit", "100")
-    assert invalid_reason(spec, DEMO.flow) == ""
+    assert spec_error_message(spec, DEMO.flow) == ""
     assert [(s.name, s.kind, s.node) for s in spec.stages] == [
         ("source", "producer", "n1"),
         ("work1", "relay", "n2"),
@@ -31,7 +31,7 @@ def test_options_produce_a_valid_pipeline() -> None:
 def test_last_stage_does_the_work_in_a_two_stage_pipeline() -> None:
     args = called("start", "quiz", "--on", "n1", "n2")
     spec = msgspec.convert(pipeline_request(args), FlowSpec)
-    assert invalid_reason(spec, DEMO.flow) == ""
+    assert spec_error_message(spec, DEMO.flow) == ""
     assert spec.stages[-1].cost_us == 5_000
 
 
@@ -61,7 +61,7 @@ def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> 
     assert lines[0].startswith("n3 ")
     assert "n3" in lines[1]
     assert (flow["stalled_at"], stalled_pipelines(found)) == (["n3"], ["quiz"])
-    assert queued_items(found, "quiz") == 57
+    assert count_queued_items(found, "quiz") == 57
     assert {"1,234", "2.0"} <= set(lines[2].split())
     assert {"57", "100"} <= set(lines[3].split())
     assert "p99 0.44 s" in lines[3]

@@ -18,7 +18,7 @@ from cluster.analysis.incidents.model import STAGES
 from cluster.values.members import NodeId
 from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
-from tui.cli.cluster_queries import NodeRecords
+from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incidents import incidents, incidents_text
 from tui.cli.text.layout import to_json
 
@@ -68,7 +68,7 @@ def test_closed_incident_reports_its_duration() -> None:
 
 def test_newest_incident_is_listed_last() -> None:
     facts = list(split_story())
-    began = [each.began for each in incidents(NodeRecords(facts, FIVE, [], {}), BACK).incidents]
+    began = [each.began for each in incidents(FailureHistory(facts, FIVE, [], {}), BACK).incidents]
     assert len(began) == 2
     assert began == sorted(began)
 
@@ -76,7 +76,7 @@ def test_newest_incident_is_listed_last() -> None:
 def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
     n1, n4 = NodeId("n1"), NodeId("n4")
     facts = [f for f in paused_story() if f.node == n1]
-    report = incidents(NodeRecords(facts, [n1], [n4], {n1: 1_200}), QUIET)
+    report = incidents(FailureHistory(facts, [n1], [n4], {n1: 1_200}), QUIET)
     assert (report.silent, report.forgotten) == ([n4], {n1: 1_200})
     assert any({"n1", "1,200"} <= set(line.split()) for line in incidents_text(report))
 

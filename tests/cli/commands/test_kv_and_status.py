@@ -20,9 +20,9 @@ from tests.cli.scenarios import run_failing
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, removed_story, view_at
 from tui.cli import http_requests
 from tui.cli.argument_types import address
-from tui.cli.commands.kv import update_body
+from tui.cli.commands.kv import build_crdt_update_body
 from tui.cli.output import show, warn
-from tui.cli.text.kv import KvResponse, kv_notes, kv_value
+from tui.cli.text.kv import KvResponse, kv_stderr_lines, kv_stdout_bytes
 from tui.cli.text.layout import to_json
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
@@ -88,20 +88,20 @@ def test_https_address_enables_tls(
 
 
 def test_value_gets_a_trailing_newline_only_on_a_terminal() -> None:
-    assert kv_value(HELLO, for_terminal=True) == b"hello\n"
-    assert kv_value(HELLO, for_terminal=False) == b"hello"
+    assert kv_stdout_bytes(HELLO, for_terminal=True) == b"hello\n"
+    assert kv_stdout_bytes(HELLO, for_terminal=False) == b"hello"
 
 
 def test_control_characters_are_replaced_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     """Unescaped control characters would let any writer of a key control the reader's terminal."""
     said = HELLO._replace(body="\x1b]0;mine\x07 \x9b31m tä\tb\n".encode())
-    assert kv_value(said, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
-    assert kv_value(said, for_terminal=False) == said.body
+    assert kv_stdout_bytes(said, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
+    assert kv_stdout_bytes(said, for_terminal=False) == said.body
     warn("n1 refused: \x1b[2J")
     show(["n1", "\x1b[2J"])
     told = capsys.readouterr()
     assert "\x1b" not in told.out + told.err
-    assert [note.split()[-1] for note in kv_notes(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
+    assert [note.split()[-1] for note in kv_stderr_lines(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
 
 
 def test_siblings_are_text_on_a_terminal_and_json_otherwise() -> None:
@@ -115,16 +115,16 @@ def test_siblings_are_text_on_a_terminal_and_json_otherwise() -> None:
         for text in ("cmVk", "Ymx1ZQ==", None)
     ]
     both = KvResponse("get", 300, "", "ga1u", json.dumps({"siblings": shown}).encode())
-    lines = kv_value(both, for_terminal=True).decode().splitlines()
+    lines = kv_stdout_bytes(both, for_terminal=True).decode().splitlines()
     assert [line.split("  ")[1:] for line in lines] == [
         ["n1", "red"],
         ["n1", "blue"],
         ["n1", "(deleted)"],
     ]
-    assert kv_value(both, for_terminal=False) == both.body + b"\n"
-    settles = kv_notes(both, "./demo.sh", "my key", "a:1")[-1]
+    assert kv_stdout_bytes(both, for_terminal=False) == both.body + b"\n"
+    settles = kv_stderr_lines(both, "./demo.sh", "my key", "a:1")[-1]
     assert settles == "./demo.sh kv put 'my key' VALUE --at a:1 --context ga1u"
-    settles = kv_notes(both, "./demo.sh", "-x", "a:1")[-1]
+    settles = kv_stderr_lines(both, "./demo.sh", "-x", "a:1")[-1]
     assert settles == "./demo.sh kv put --at a:1 --context ga1u -- -x VALUE"
 
 
@@ -138,7 +138,9 @@ def test_siblings_are_text_on_a_terminal_and_json_otherwise() -> None:
     ],
 )
 def test_write_that_leaves_siblings_prints_a_note(verb: str, values: int, has_note: bool) -> None:
-    notes = kv_notes(KvResponse(verb, 200, "", "", json.dumps({"siblings": values}).encode()))
+    notes = kv_stderr_lines(
+        KvResponse(verb, 200, "", "", json.dumps({"siblings": values}).encode())
+    )
     assert bool(notes) == has_note
 
 
@@ -160,7 +162,7 @@ def update(*words: str) -> list[str]:
 )  # fmt: skip
 def test_numeric_arguments_are_encoded_as_the_api_expects(words: list[str], body: str) -> None:
     called = update(*words)
-    sent = update_body(masterless.parser(called, "masterless").parse_args(called))
+    sent = build_crdt_update_body(masterless.parser(called, "masterless").parse_args(called))
     assert sent.decode() == body
     assert parse_update(words[1], sent)
 

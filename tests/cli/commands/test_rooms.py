@@ -22,9 +22,9 @@ from tui.cli.text.rooms import (
     RoomReply,
     explain_missing_rooms,
     find_duplicate_rooms,
+    format_reply_outcome,
     read_rooms,
     reply_json,
-    reply_note,
     rooms,
     rooms_text,
 )
@@ -179,16 +179,17 @@ TOKEN = '{"number":3,"node":"n2","epoch":1}'
 @pytest.mark.wording
 def test_note_names_the_responding_node_and_its_token() -> None:
     call = RoomReply("r", "call", 200, "n2", TOKEN, b'{"players":3}')
-    assert reply_note(call) == "r on n2 replied (token 3 of n2)"
+    assert format_reply_outcome(call) == "r on n2 replied (token 3 of n2)"
     made = replace(call, act="open", status=201)
-    assert reply_note(made) == "r on n2 is open (token 3 of n2)"
-    assert "already" in reply_note(replace(call, act="open"))
+    assert format_reply_outcome(made) == "r on n2 is open (token 3 of n2)"
+    assert "already" in format_reply_outcome(replace(call, act="open"))
     again = replace(call, act="open", body=b'{"made":false,"revived":true}')
     assert (
-        reply_note(again) == "r on n2 was restarted after it had crashed too often (token 3 of n2)"
+        format_reply_outcome(again)
+        == "r on n2 was restarted after it had crashed too often (token 3 of n2)"
     )
-    assert "deleted" in reply_note(replace(call, act="close"))
-    assert "no result" in reply_note(replace(call, act="cast", status=202))
+    assert "deleted" in format_reply_outcome(replace(call, act="close"))
+    assert "no result" in format_reply_outcome(replace(call, act="cast", status=202))
 
 
 @pytest.mark.parametrize(

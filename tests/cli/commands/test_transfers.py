@@ -13,10 +13,10 @@ from tests.cli.scenarios import view_of
 from tests.store.test_transfers import loaded, running, slow
 from tests.world import World
 from tui.cli.text.partitions import (
-    forget_preview,
-    forget_preview_text,
+    format_removal_preview,
+    node_removal_preview,
     plan_document,
-    plan_for,
+    plan_rebalance,
     plan_text,
     transfers,
     transfers_text,
@@ -87,17 +87,17 @@ def test_a_drain_reports_its_progress() -> None:
 
 def test_plan_predicts_the_moves_of_a_join() -> None:
     world = loaded(slow(0))
-    found = plan_for(view_of(world), world.now, (N4,), ())
-    before = {n.name: set(n.placement.owned()) for n in world.live()}
+    found = plan_rebalance(view_of(world), world.now, (N4,), ())
+    before = {n.name: set(n.placement.owned_partitions()) for n in world.live()}
     world.start("n4", ("n1",))
     world.until(world.agreed, 10, "n4 to be filled")
     gained = {
         (p, node.name)
         for node in world.live()
-        for p in set(node.placement.owned()) - before.get(node.name, set())
+        for p in set(node.placement.owned_partitions()) - before.get(node.name, set())
     }
     assert {(m.partition, m.to) for m in found.moves} == gained
-    held = world.node("n4").placement.owned()
+    held = world.node("n4").placement.owned_partitions()
     assert found.keys == sum(world.hosts[N4].disk.keys(p) for p in held)
     assert found.digest_after == world.node("n4").placement.ring.digest
     text = plan_text(found)
@@ -110,10 +110,10 @@ def test_plan_predicts_the_moves_of_a_join() -> None:
 
 def test_plan_warns_about_too_few_replicas_and_rejects_unknown_nodes() -> None:
     world = loaded(slow(0))
-    plan = plan_for(view_of(world), world.now, (), (NodeId("n3"),))
+    plan = plan_rebalance(view_of(world), world.now, (), (NodeId("n3"),))
     assert plan_document(plan)["short_after"] == 4
     with pytest.raises(PlanError, match=r"^n5 "):
-        plan_for(view_of(world), world.now, (), (N5,))
+        plan_rebalance(view_of(world), world.now, (), (N5,))
 
 
 def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
@@ -121,20 +121,20 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     world.until(world.agreed, 10, "a ring")
     gone = tuple(map(NodeId, ("n4", "n5", "n6")))
     with pytest.raises(PlanError, match=r"\bn4\b"):
-        forget_preview(view_of(world), world.now, gone)
+        node_removal_preview(view_of(world), world.now, gone)
     for name in gone:
         world.kill(name)
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 10)
     before = view_of(world)
     assert not status(before, world.now).fine
-    said = forget_preview(before, world.now, gone)
+    said = node_removal_preview(before, world.now, gone)
     ring = world.node("n1").placement.ring
     assert said["without_owner"] == [p for p, o in enumerate(ring.owners) if set(o) <= set(gone)]
     assert said["places"] == sum(len(set(owners) & set(gone)) for owners in ring.owners)
-    text = "\n".join(forget_preview_text(said))
+    text = "\n".join(format_removal_preview(said))
     assert f" {len(said['without_owner'])} " in text
     with pytest.raises(PlanError, match="n9"):
-        forget_preview(before, world.now, (NodeId("n9"),))
+        node_removal_preview(before, world.now, (NodeId("n9"),))
     world.call("n1", ForgetCommand(gone))
     world.until(lambda: world.agreed() and not world.node("n3").transfers.receiving, 30)
     after = view_of(world)

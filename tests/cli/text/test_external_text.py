@@ -12,11 +12,11 @@ from tests.tui.observed_cluster import NAMES, TEMPLATE, ObservedCluster
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.observed_report import MeasuredStageStatus, RecoveryStatus, recovery_lines
 from tui.cli.text.ring import rings_json, rings_text
-from tui.cli.text.status import diagnosis_key, status_text, summary_lines
+from tui.cli.text.status import diagnosis_fingerprint, status_text, summary_lines
 from tui.cli.text.status_report import status
 from tui.status.health.restarts import restart_blocker
 from tui.status.state.observed import key_problem
-from tui.view.murmur3 import cassandra_position
+from tui.view.murmur3 import cassandra_token
 
 A, B, C, D = NAMES
 
@@ -80,7 +80,7 @@ def test_rolling_restart_waits_for_pending_hints() -> None:
 def test_watch_prints_a_new_next_step_but_not_a_new_count() -> None:
     def key(step: str) -> object:
         cluster = cluster_with(Finding("copies-missing", "Copies are behind", next_step=step))
-        return diagnosis_key(status(cluster.view, cluster.at))
+        return diagnosis_fingerprint(status(cluster.view, cluster.at))
 
     assert key("wait for 20 documents") == key("wait for 10 documents") != key("resume the node")
 
@@ -149,5 +149,5 @@ def test_keys_that_the_system_would_reject(
 
 
 def test_type_hints_ignore_case_and_spaces() -> None:
-    assert cassandra_position(b"(INT)42") == -7160136740246525330
-    assert cassandra_position(b"(text)a, (int) 1") == cassandra_position(b"(text)a,(int)1")
+    assert cassandra_token(b"(INT)42") == -7160136740246525330
+    assert cassandra_token(b"(text)a, (int) 1") == cassandra_token(b"(text)a,(int)1")

@@ -16,14 +16,14 @@ from cluster.experiments.compare.expectations import (
     expectation_job,
 )
 from cluster.experiments.compare.results import ArchitectureResult
-from cluster.experiments.compare.simulated import ComparisonJob, play
+from cluster.experiments.compare.simulated import ComparisonJob, simulate_and_evaluate
 
 
 def held(bar: Expectation, seeds: range) -> None:
     """Assert that the seeds meet the expectation, and print each shortfall."""
     short: dict[int, list[str]] = {}
     for seed in seeds:
-        row = play(expectation_job(bar, seed))
+        row = simulate_and_evaluate(expectation_job(bar, seed))
         if lacks := bar.shortfalls(row):
             short[seed] = lacks
             print(f"seed {seed}: {'; '.join(lacks)} ({row.verdict})")
@@ -61,7 +61,7 @@ def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
 @cache
 def split(architecture: str, seed: int) -> ArchitectureResult:
     bar = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
-    row = play(expectation_job(bar, seed))
+    row = simulate_and_evaluate(expectation_job(bar, seed))
     print(f"seed {seed}: {row.single}")
     return row
 
@@ -90,7 +90,7 @@ def test_masterless_is_not_linearizable_during_a_partition(seed: int, name: str)
 @pytest.mark.slow
 def test_masterless_is_linearizable_without_a_partition() -> None:
     """Control case: writers never overlap, so without a network partition there is no anomaly."""
-    row = play(ComparisonJob("kill-one", 1, "masterless"))
+    row = simulate_and_evaluate(ComparisonJob("kill-one", 1, "masterless"))
     assert row.single.answer == "yes"
     assert row.single.operations > 100
 

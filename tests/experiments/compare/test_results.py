@@ -8,7 +8,12 @@ import pytest
 
 from cluster.config import ArchitectureName
 from cluster.experiments.compare.results import ArchitectureResult, ScheduleName
-from cluster.experiments.compare.simulated import ComparisonJob, compare, compare_all, play
+from cluster.experiments.compare.simulated import (
+    ComparisonJob,
+    compare_all,
+    compare_architectures,
+    simulate_and_evaluate,
+)
 
 SEED = 3
 
@@ -17,7 +22,7 @@ SEED = 3
 def row(
     schedule: ScheduleName, architecture: ArchitectureName, seed: int = SEED
 ) -> ArchitectureResult:
-    found = play(ComparisonJob(schedule, seed, architecture))
+    found = simulate_and_evaluate(ComparisonJob(schedule, seed, architecture))
     print(f"seed {seed}, {schedule}, {architecture}: {found.verdict}")
     return found
 
@@ -29,7 +34,7 @@ def test_cluster_is_unavailable_while_its_only_master_is_dead(
 ) -> None:
     found = row("kill-master", architecture)
     assert found.during.ok == 0
-    assert found.during.tried > 100
+    assert found.during.attempted_count > 100
     alive = {each.node for each in found.asked if each.tried > 10}
     assert alive == {"n2", "n3", "n4", "n5"}
     assert found.measures.longest_outage.us > 8_000_000
@@ -74,7 +79,7 @@ def test_worker_restart_moves_keys_twice_under_modulo_hashing() -> None:
 @pytest.mark.slow
 def test_results_are_equal_in_process_and_in_workers() -> None:
     names: tuple[ArchitectureName, ...] = ("single", "masterless")
-    here = compare("pause-master", SEED, names)
+    here = compare_architectures("pause-master", SEED, names)
     heard: list[tuple[int, int]] = []
 
     def told(done: int, total: int, _what: str) -> None:
@@ -89,6 +94,8 @@ def test_results_are_equal_in_process_and_in_workers() -> None:
 
 @pytest.mark.slow
 def test_all_architectures_get_the_same_requests_before_the_fault() -> None:
-    first, second = compare("kill-master", SEED, ("single", "masterless")).rows
+    first, second = compare_architectures("kill-master", SEED, ("single", "masterless")).rows
     calm = slice(0, 10)
-    assert [b.tried for b in first.strip[calm]] == [b.tried for b in second.strip[calm]]
+    assert [b.attempted_count for b in first.strip[calm]] == [
+        b.attempted_count for b in second.strip[calm]
+    ]

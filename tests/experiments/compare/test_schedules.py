@@ -13,10 +13,10 @@ from cluster.experiments.compare.schedules import (
     BEFORE_US,
     FOUNDERS,
     SCHEDULE_DESCRIPTIONS,
-    Load,
+    WorkloadConfig,
     plan,
     planned_requests,
-    with_master,
+    retarget_plan_to_master,
 )
 from cluster.sim.simulator import RandomStreams
 from cluster.values.members import NOBODY, NodeId
@@ -59,12 +59,12 @@ def test_seed_determines_the_fault_time_and_the_target() -> None:
 
 def test_schedule_swaps_n1_with_the_actual_master() -> None:
     cut = plan("split-2-3", 1)
-    assert with_master(cut, NodeId("n1")) == with_master(cut, NOBODY) == cut
-    other = with_master(cut, NodeId("n5"))
+    assert retarget_plan_to_master(cut, NodeId("n1")) == retarget_plan_to_master(cut, NOBODY) == cut
+    other = retarget_plan_to_master(cut, NodeId("n5"))
     assert (other.episodes[0].subject, other.episodes[0].peers) == ("n5", ("n2",))
     assert other.marks[0].text == "n5 n2 | n1 n3 n4"
     assert (cut.witness, other.witness) == ("n5", "n1")
-    second = with_master(cut, NodeId("n2"))
+    second = retarget_plan_to_master(cut, NodeId("n2"))
     assert second.marks[0].text == "n2 n1 | n3 n4 n5"
 
 
@@ -74,7 +74,7 @@ def test_too_short_schedule_is_rejected() -> None:
 
 
 def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:
-    load = Load()
+    load = WorkloadConfig()
     found = planned_requests(RandomStreams(7).stream("wishes"), load, 100 * SECOND)
     assert abs(len(found) / 100 - load.requests_per_s) < 2
     assert [planned.at for planned in found] == sorted(planned.at for planned in found)

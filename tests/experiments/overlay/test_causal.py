@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import CausalConfig
-from cluster.experiments.overlay.causal_order import CausalOrder
+from cluster.experiments.overlay.causal_order import CausalDeliveryBuffer
 from cluster.experiments.overlay.messages import BroadcastMessage, Dot, PeerId
 
 AUTHORS = [PeerId(name) for name in ("ann", "bob", "cy", "dee")]
@@ -20,7 +20,7 @@ def history(
 
     In a step (a, k), author a first receives the k-th broadcast so far, if any, and then writes.
     """
-    orders = {name: CausalOrder(name, CausalConfig()) for name in AUTHORS}
+    orders = {name: CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS}
     seen: dict[PeerId, set[Dot]] = {name: set() for name in AUTHORS}
     broadcasts: list[BroadcastMessage] = []
     before: dict[Dot, frozenset[Dot]] = {}
@@ -50,7 +50,7 @@ def test_causal_order_survives_reordering_and_duplication(
 ) -> None:
     broadcasts, before = history(deeds_)
     arriving = data.draw(st.permutations(broadcasts * 2))
-    order = CausalOrder(READER, CausalConfig())
+    order = CausalDeliveryBuffer(READER, CausalConfig())
     read: list[Dot] = []
     for broadcast in arriving:
         taken = order.receive(broadcast)
@@ -75,13 +75,13 @@ def test_broadcast_lists_only_its_direct_dependencies(
 
 
 def test_reply_is_held_until_its_question_is_delivered() -> None:
-    asker, answerer = (CausalOrder(name, CausalConfig()) for name in AUTHORS[:2])
+    asker, answerer = (CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS[:2])
     question = asker.write(Dot(AUTHORS[0], 1), b"why?")
     assert question is not None
     answerer.receive(question)
     answer = answerer.write(Dot(AUTHORS[1], 1), b"because")
     assert answer is not None
-    reader = CausalOrder(READER, CausalConfig())
+    reader = CausalDeliveryBuffer(READER, CausalConfig())
     assert reader.receive(answer) == []
     assert reader.waiting == 1
     assert reader.receive(question) == [question, answer]
@@ -89,7 +89,7 @@ def test_reply_is_held_until_its_question_is_delivered() -> None:
 
 
 def test_independent_broadcasts_are_delivered_immediately() -> None:
-    reader = CausalOrder(READER, CausalConfig())
+    reader = CausalDeliveryBuffer(READER, CausalConfig())
     broadcasts = [BroadcastMessage(Dot(name, 1)) for name in AUTHORS]
     assert [reader.receive(broadcast) for broadcast in broadcasts] == [
         [broadcast] for broadcast in broadcasts
@@ -97,7 +97,7 @@ def test_independent_broadcasts_are_delivered_immediately() -> None:
 
 
 def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
-    reader = CausalOrder(READER, CausalConfig(waiting_max=2))
+    reader = CausalDeliveryBuffer(READER, CausalConfig(waiting_max=2))
     broadcasts = [BroadcastMessage(Dot(AUTHORS[0], number)) for number in range(1, 5)]
     assert [reader.receive(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
     assert (reader.waiting, reader.refused) == (2, 1)
@@ -106,19 +106,19 @@ def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
 
 
 def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
-    reader = CausalOrder(READER, CausalConfig(authors_max=1, after_max=1))
+    reader = CausalDeliveryBuffer(READER, CausalConfig(authors_max=1, after_max=1))
     reader.receive(BroadcastMessage(Dot(AUTHORS[0], 1)))
     assert reader.receive(BroadcastMessage(Dot(AUTHORS[1], 1))) == "stranger"
     long = BroadcastMessage(Dot(AUTHORS[0], 2), (Dot(AUTHORS[1], 1), Dot(AUTHORS[2], 1)))
     assert reader.receive(long) == "long"
-    writer = CausalOrder(AUTHORS[3], CausalConfig(after_max=1))
+    writer = CausalDeliveryBuffer(AUTHORS[3], CausalConfig(after_max=1))
     for name in AUTHORS[:2]:
         writer.receive(BroadcastMessage(Dot(name, 1)))
     assert writer.write(Dot(AUTHORS[3], 1), b"") is None
 
 
 def test_late_joiner_starts_from_the_given_version_vector() -> None:
-    reader = CausalOrder(READER, CausalConfig(), {AUTHORS[0]: 6})
+    reader = CausalDeliveryBuffer(READER, CausalConfig(), {AUTHORS[0]: 6})
     broadcast = BroadcastMessage(Dot(AUTHORS[0], 7))
     assert reader.receive(broadcast) == [broadcast]
     assert reader.receive(BroadcastMessage(Dot(AUTHORS[0], 6))) == "known"

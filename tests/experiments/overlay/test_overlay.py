@@ -6,28 +6,28 @@ import pytest
 
 from cluster.config import MS, SECOND, CausalConfig
 from cluster.experiments.overlay.messages import PeerId
-from cluster.experiments.overlay.questions import QuestionRound
-from cluster.experiments.overlay.simulation import broadcast_traces
+from cluster.experiments.overlay.questions import CausalOrderExperiment
+from cluster.experiments.overlay.simulation import record_broadcast_traces
 from cluster.experiments.overlay.traces import (
     NEVER,
     NOBODY,
     BroadcastRecorder,
     BroadcastTrace,
-    depths,
+    tree_depths,
 )
-from cluster.experiments.overlay.world import REORDERING, LinkDelays, OverlayWorld
+from cluster.experiments.overlay.world import REORDERING, LinkDelays, OverlaySimulation
 
 SMALL = 120
 
 
-def grown(seed: int, air: LinkDelays | None = None, count: int = SMALL) -> OverlayWorld:
-    world = OverlayWorld(seed, delays=air or LinkDelays())
-    world.grow(count)
+def grown(seed: int, air: LinkDelays | None = None, count: int = SMALL) -> OverlaySimulation:
+    world = OverlaySimulation(seed, delays=air or LinkDelays())
+    world.add_peers(count)
     world.run(30 * SECOND)
     return world
 
 
-def wave(world: OverlayWorld, author: PeerId, us: int = 4 * SECOND) -> BroadcastTrace:
+def wave(world: OverlaySimulation, author: PeerId, us: int = 4 * SECOND) -> BroadcastTrace:
     recorder = BroadcastRecorder(world)
     recorder.begin()
     world.publish(author)
@@ -90,11 +90,11 @@ def test_dead_peers_are_gradually_evicted_from_passive_views() -> None:
 def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> None:
     world = grown(seed)
     first = wave(world, PeerId("p0000"))
-    assert len(first.duplicates_us) > first.deliveries
+    assert len(first.duplicates_us) > first.delivery_count
     for number in (0, 17, 60, 111):
         seen = wave(world, PeerId(f"p{number:04}"))
         assert seen.reached_by(seen.duration_us) == SMALL
-        assert len(seen.duplicates_us) < 0.3 * seen.deliveries
+        assert len(seen.duplicates_us) < 0.3 * seen.delivery_count
         assert seen.parent.count(NOBODY) == 1
         assert seen.most_sent <= 6
 
@@ -108,7 +108,7 @@ def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> Non
             for _ in range(3):
                 wave(world, PeerId("p0000"))
             world.air = REORDERING if jitter else LinkDelays()
-            readings = QuestionRound(world, ordered=ordered).play()
+            readings = CausalOrderExperiment(world, ordered=ordered).play()
             assert readings.answers == 3 * readings.questions > 0
             assert readings.waiting_most <= CausalConfig().waiting_max
             assert (readings.unread, readings.refused) == (0, 0)
@@ -120,14 +120,14 @@ def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> Non
 
 @pytest.mark.slow
 def test_broadcast_traces_are_determined_by_the_seed() -> None:
-    first, again, other = (broadcast_traces(seed, 60) for seed in (1, 1, 2))
+    first, again, other = (record_broadcast_traces(seed, 60) for seed in (1, 1, 2))
     assert first == again
     assert first != other
     assert [wave.title for wave in first] == [wave.title for wave in other]
 
 
 def test_broadcast_trace_has_consistent_counts() -> None:
-    flood, calm, disaster, after = broadcast_traces(4, 60)
+    flood, calm, disaster, after = record_broadcast_traces(4, 60)
     assert calm.reached_by(NEVER) == 0
     assert calm.reached_by(0) == 1
     assert calm.reached_by(calm.duration_us) == calm.live_peers == 60
@@ -140,7 +140,7 @@ def test_broadcast_trace_has_consistent_counts() -> None:
 
 
 def test_depth_calculation_terminates_on_a_parent_cycle() -> None:
-    assert depths((NOBODY, 0, 1, 4, 3), 0) == (0, 1, 2, NEVER, NEVER)
+    assert tree_depths((NOBODY, 0, 1, 4, 3), 0) == (0, 1, 2, NEVER, NEVER)
 
 
 def test_death_is_not_detected_before_the_connection_breaks() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.config import TreeConfig
+from cluster.config import PlumtreeConfig
 from cluster.experiments.overlay.broadcast import LAZY, MISSING, Flooding, Plumtree
 from cluster.experiments.overlay.messages import (
     AcceptLink,
@@ -28,10 +28,10 @@ from cluster.experiments.overlay.messages import (
 
 ME, A, B, C = (PeerId(name) for name in ("me", "a", "b", "c"))
 FIRST = BroadcastMessage(Dot(A, 1), (), b"first")
-CONFIG = TreeConfig()
+CONFIG = PlumtreeConfig()
 
 
-def tree(*neighbours: PeerId, config: TreeConfig = CONFIG) -> Plumtree:
+def tree(*neighbours: PeerId, config: PlumtreeConfig = CONFIG) -> Plumtree:
     made = Plumtree(ME, config)
     for peer in neighbours:
         assert made.on_link_up(peer, 0) == []
@@ -136,7 +136,7 @@ def test_missing_broadcast_is_not_requested_from_a_former_neighbour() -> None:
 
 
 def test_all_retained_state_is_bounded() -> None:
-    config = TreeConfig(kept_max=3, seen_max=5, missing_max=2, announced_max=4)
+    config = PlumtreeConfig(kept_max=3, seen_max=5, missing_max=2, announced_max=4)
     mine = tree(A, B, config=config)
     for number in range(1, 30):
         mine.receive(EagerPush(BroadcastMessage(Dot(A, number)), 1), A, 0)

@@ -7,7 +7,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.config import ViewConfig
+from cluster.config import HyParViewConfig
 from cluster.experiments.overlay.hyparview import PROMOTE, SHUFFLE, PartialView
 from cluster.experiments.overlay.messages import (
     AcceptLink,
@@ -24,11 +24,11 @@ from cluster.experiments.overlay.messages import (
 )
 from tests.experiments.overlay.wire import Table
 
-SMALL = ViewConfig(active_max=3, active_min=2, passive_max=5)
+SMALL = HyParViewConfig(active_max=3, active_min=2, passive_max=5)
 A, B, C, D, E = (PeerId(name) for name in "abcde")
 
 
-def alone(config: ViewConfig = SMALL, seed: int = 1) -> PartialView:
+def alone(config: HyParViewConfig = SMALL, seed: int = 1) -> PartialView:
     view = PartialView(A, config, Random(seed))
     view.start((), 0)
     return view
@@ -130,7 +130,7 @@ def test_acceptance_of_an_abandoned_request_drops_the_link() -> None:
 
 def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
     """Peer A requests a link, accepts B's own request, drops it and retries before the first reply arrives."""
-    view = alone(ViewConfig(active_max=1, active_min=1))
+    view = alone(HyParViewConfig(active_max=1, active_min=1))
     linked(view, C)
     view.receive(Shuffle(B, 0, (B,)), C, 0)
     assert told([*view.on_link_lost(C, 1)]) == [(B, RequestLink(1, high_priority=True))]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from random import Random
 
-from cluster.config import ViewConfig
+from cluster.config import HyParViewConfig
 from cluster.experiments.overlay.hyparview import PartialView
 from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect, ViewMessage
 
@@ -15,7 +15,7 @@ from cluster.experiments.overlay.messages import PeerId, SendToPeer, ViewEffect,
 class Table:
     """The partial views of the peers, and a message queue for each sender and receiver."""
 
-    def __init__(self, count: int, config: ViewConfig, rng: Random) -> None:
+    def __init__(self, count: int, config: HyParViewConfig, rng: Random) -> None:
         self.rng = rng
         self.now = 0
         self.names = [PeerId(f"p{number}") for number in range(count)]

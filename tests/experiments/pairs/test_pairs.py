@@ -14,20 +14,27 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.experiments import PAIR_NAMES
-from cluster.experiments.pairs.broadcast import run_full_mesh
+from cluster.experiments.pairs.broadcast import compare_mesh_and_overlay
 from cluster.experiments.pairs.detection.asking_all import NO_PROBES, PERIOD_US
 from cluster.experiments.pairs.detection.missed_heartbeat import HEARTBEAT, PAUSE_US
 from cluster.experiments.pairs.detection.own_link import ALONE
 from cluster.experiments.pairs.harness import QUIET
-from cluster.experiments.pairs.model import PAIRS, PairOutcome, PairRecord, PairRun, check, play
-from cluster.experiments.pairs.overload import run_one_queue, run_three_queues, slope
-from cluster.experiments.pairs.placement import run_modulo
+from cluster.experiments.pairs.model import (
+    PAIRS,
+    PairOutcome,
+    PairRecord,
+    PairRun,
+    check,
+    run_experiment,
+)
+from cluster.experiments.pairs.overload import least_squares_slope, run_one_queue, run_three_queues
+from cluster.experiments.pairs.placement import compare_modulo_and_ring
 from cluster.rooms.quiz import BEHAVIOURS
-from tui.cli.text.compare import pair_document, pair_text
+from tui.cli.text.compare import experiments_json, format_experiment
 
 ROOT = Path(__file__).parents[3]
 SEED = 1
-play_once = cache(play)
+play_once = cache(run_experiment)
 
 
 def judged(outcome: PairOutcome | PairRecord) -> PairOutcome | PairRecord:
@@ -53,14 +60,14 @@ def run(*words: str) -> subprocess.CompletedProcess[str]:
 @pytest.mark.parametrize("name", PAIR_NAMES)
 @pytest.mark.parametrize("number", range(3))
 def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -> None:
-    judged(play(name, 100 + number))
+    judged(run_experiment(name, 100 + number))
 
 
 # --- failure detection -------------------------------------------------------------------------
 
 
 def test_pause_causes_a_death_under_heartbeats_but_not_under_swim() -> None:
-    record = judged(play("missed-heartbeat", SEED))
+    record = judged(run_experiment("missed-heartbeat", SEED))
     wrong, right = values(record, "replicas-moved")
     assert wrong > 100
     assert right == 0
@@ -68,7 +75,7 @@ def test_pause_causes_a_death_under_heartbeats_but_not_under_swim() -> None:
 
 
 def test_broken_link_causes_false_deaths_only_without_indirect_probes() -> None:
-    record = judged(play("own-link", SEED))
+    record = judged(run_experiment("own-link", SEED))
     assert values(record, "false-deaths") == (8, 0)
     assert values(record, "direct-acks") == (0, 0)
     missed = values(record, "missed-pings")[1]
@@ -85,7 +92,7 @@ def test_crash_evidence_more_than_halves_the_detection_time() -> None:
 
 @pytest.mark.wording
 def test_wording_separates_quoted_figures_from_measured_ones() -> None:
-    lines = pair_text(play_once("death-alike", SEED))
+    lines = format_experiment(play_once("death-alike", SEED))
     (line,) = (line for line in lines if line.startswith("  not measured here: Erlang's default"))
     assert "45 to 75 s" in line
     assert "net_ticktime 60 s" in lines[lines.index(line) + 1]
@@ -94,7 +101,7 @@ def test_wording_separates_quoted_figures_from_measured_ones() -> None:
 
 @pytest.mark.slow
 def test_all_to_all_pings_grow_with_the_cluster_and_swim_pings_do_not() -> None:
-    record = judged(play("asking-all", SEED))
+    record = judged(run_experiment("asking-all", SEED))
     # In each period, each of the 16 nodes pings all 15 peers, or one peer with SWIM.
     periods = SECOND / PERIOD_US
     everybody, one = values(record, "total-pings")
@@ -124,7 +131,7 @@ def test_naive_configs_differ_from_the_demo_only_in_failure_detection() -> None:
 
 @pytest.mark.slow
 def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> None:
-    record = judged(play("two-masters", SEED))
+    record = judged(run_experiment("two-masters", SEED))
     lost, kept = values(record, "lost-writes")
     assert lost > 50
     assert kept == 0
@@ -145,9 +152,9 @@ def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> 
 
 
 def test_the_slope_of_a_line_is_found() -> None:
-    assert slope([(x, 3 * x + 1) for x in range(10)]) == pytest.approx(3)
-    assert slope([(1, 5), (2, 5)]) == 0
-    assert slope([]) == 0
+    assert least_squares_slope([(x, 3 * x + 1) for x in range(10)]) == pytest.approx(3)
+    assert least_squares_slope([(1, 5), (2, 5)]) == 0
+    assert least_squares_slope([]) == 0
 
 
 @pytest.mark.slow
@@ -160,15 +167,15 @@ def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
 
 
 def test_grouping_by_node_sends_4_messages_instead_of_240() -> None:
-    record = judged(play("per-subscriber", SEED))
+    record = judged(run_experiment("per-subscriber", SEED))
     assert values(record, "wire-messages") == (240, 4)
     assert values(record, "deliveries") == (300, 300)
-    assert play("per-subscriber", SEED) == record, "equal seeds give equal records"
+    assert run_experiment("per-subscriber", SEED) == record, "equal seeds give equal records"
 
 
 @pytest.mark.slow
 def test_sparse_overlay_reaches_all_peers_in_order() -> None:
-    outcome = judged(run_full_mesh(PairRun(SEED), peers=200))
+    outcome = judged(compare_mesh_and_overlay(PairRun(SEED), peers=200))
     mesh, few = values(outcome, "links")
     assert mesh == 200 * 199 / 2
     assert 200 < few <= 600
@@ -184,27 +191,27 @@ def test_sparse_overlay_reaches_all_peers_in_order() -> None:
 
 @pytest.mark.slow
 def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> None:
-    outcome = judged(run_modulo(PairRun(SEED), keys=1_000))
+    outcome = judged(compare_modulo_and_ring(PairRun(SEED), key_count=1_000))
     wrong, right = values(outcome, "moved-share")
     assert wrong > 4 * right > 4 * 14
 
 
 def test_partitions_balance_load_better_than_one_token_per_node() -> None:
-    wrong, right = values(judged(play("one-token", SEED)), "max-load")
+    wrong, right = values(judged(run_experiment("one-token", SEED)), "max-load")
     assert wrong == pytest.approx(2.28, abs=0.25)  # 1 + 1/2 + 1/3 + 1/4 + 1/5
     assert 1 <= right < 1.2
 
 
 @pytest.mark.slow
 def test_disk_loss_loses_writes_with_w_1_but_not_with_w_2() -> None:
-    record = judged(play("write-one", SEED))
+    record = judged(run_experiment("write-one", SEED))
     assert values(record, "acknowledged") == (100, 100)
     assert values(record, "lost-writes") == (100, 0)
 
 
 @pytest.mark.slow
 def test_strict_write_to_all_owners_times_out_while_a_sloppy_quorum_succeeds() -> None:
-    record = judged(play("one-down", SEED))
+    record = judged(run_experiment("one-down", SEED))
     assert values(record, "acknowledged") == (0, 100)
     wrong, right = values(record, "slowest-response")
     assert wrong >= 2  # A write fails only after its 2 s timeout.
@@ -214,7 +221,7 @@ def test_strict_write_to_all_owners_times_out_while_a_sloppy_quorum_succeeds() -
 
 @pytest.mark.slow
 def test_only_anti_entropy_repairs_an_old_backup() -> None:
-    record = judged(play("hints-alone", SEED))
+    record = judged(run_experiment("hints-alone", SEED))
     wrong, right = values(record, "differing-roots")
     assert wrong > 0
     assert right == 0
@@ -227,7 +234,7 @@ def test_only_anti_entropy_repairs_an_old_backup() -> None:
 
 @pytest.mark.slow
 def test_last_write_wins_loses_acknowledged_writes_and_dots_keep_them() -> None:
-    record = judged(play("wall-clock", SEED))
+    record = judged(run_experiment("wall-clock", SEED))
     wrong, right = values(record, "survivors")
     assert wrong < 150
     assert right == 200
@@ -238,7 +245,7 @@ def test_last_write_wins_loses_acknowledged_writes_and_dots_keep_them() -> None:
 
 
 def test_random_conflict_resolution_loses_points_and_merging_does_not() -> None:
-    record = judged(play("random-twin", SEED))
+    record = judged(run_experiment("random-twin", SEED))
     wrong, right = values(record, "points-after-heal")
     acknowledged = values(record, "points-acknowledged")[1]
     assert right == acknowledged
@@ -249,7 +256,7 @@ def test_random_conflict_resolution_loses_points_and_merging_does_not() -> None:
 
 @pytest.mark.slow
 def test_deploy_by_kill_loses_in_memory_state_and_deploy_by_drain_does_not() -> None:
-    record = judged(play("kill-deploy", SEED))
+    record = judged(run_experiment("kill-deploy", SEED))
     wrong, right = values(record, "lost-in-memory")
     assert wrong > 100
     assert right == 0
@@ -289,12 +296,12 @@ def record_with_broken_claim() -> PairRecord:
 def test_broken_claim_fails_the_record() -> None:
     record = record_with_broken_claim()
     assert not record.passed
-    assert not pair_document([record])["fine"]
+    assert not experiments_json([record])["fine"]
 
 
 @pytest.mark.wording
 def test_wording_of_a_broken_claim() -> None:
-    lines = pair_text(record_with_broken_claim())
+    lines = format_experiment(record_with_broken_claim())
     assert "  ✗ FAILED: nothing moves" in lines
     assert "      3 keys (must be 0; 10 keys)" in lines
     assert lines[-1] == "  3 of 4 checks passed"
@@ -324,7 +331,7 @@ def test_the_json_of_a_pair_is_its_record() -> None:
     assert found["fine"] is True
     (row,) = found["pairs"]
     assert row["fine"] is True
-    assert msgspec.convert(row, PairRecord) == play("one-token", 5)
+    assert msgspec.convert(row, PairRecord) == run_experiment("one-token", 5)
 
 
 def test_invalid_arguments_produce_a_one_line_error() -> None:

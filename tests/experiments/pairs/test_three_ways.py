@@ -19,7 +19,7 @@ from cluster.experiments.pairs.concurrency import (
     VersionedNumber,
     yield_now,
 )
-from cluster.experiments.pairs.model import play
+from cluster.experiments.pairs.model import run_experiment
 from cluster.experiments.pairs.three_ways import (
     ANSWERS,
     PLAYERS,
@@ -34,7 +34,7 @@ SEEDS = range(20)
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_claims_hold_for_every_seed(seed: int) -> None:
-    record = play("three-ways", seed)
+    record = run_experiment("three-ways", seed)
     assert record.passed, [claim.text for claim in record.claims if not claim.held]
 
 
@@ -67,9 +67,9 @@ def test_each_concurrency_model_waits_in_its_expected_place() -> None:
         run_room(make, 7) for make in (ActorRoom, ChannelRoom, TransactionRoom)
     )
     assert actor.max_buffered > channels.max_buffered == memory.max_buffered == 0
-    assert channels.blocked == PLAYERS + 1, "at some moment everybody stands at the door"
-    assert actor.blocked == 1, "only who asks waits for a reply"
-    assert memory.blocked == 0
+    assert channels.max_blocked_tasks == PLAYERS + 1, "at some moment everybody stands at the door"
+    assert actor.max_blocked_tasks == 1, "only who asks waits for a reply"
+    assert memory.max_blocked_tasks == 0
     assert memory.last.retries > 0 == actor.last.retries == channels.last.retries
 
 

@@ -70,7 +70,7 @@ class Players:
     async def _call(self, room: Room, request: RoomRequest, tries: int) -> Any:
         answer: RoomResponse | Refusal = Refusal(503, "nobody", "not asked")
         for _ in range(tries):
-            answer = await self._client().room(request)
+            answer = await self._client().send_room_request(request)
             if isinstance(answer, RoomResponse):
                 room.node = answer.node
                 return json.loads(answer.reply or b"{}")

@@ -13,7 +13,7 @@ import pytest
 from cluster.api.http_client import HttpApiClient
 from cluster.facts import Fact, PulseReported, TopicDelivered
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.lab_facts import LabFacts
+from cluster.lab.lab_facts import LabFactEmitter
 from cluster.values.members import Address, NodeId
 from tests.runtime.soon import soon
 
@@ -101,7 +101,7 @@ async def hall(lab: Lab) -> AsyncGenerator[Hall]:
 
 
 async def test_broadcast_to_300_subscribers_takes_4_messages_instead_of_240() -> None:
-    lab = Lab(LabOptions(nodes=NODES), LabFacts(lambda _fact: None))
+    lab = Lab(LabOptions(nodes=NODES), LabFactEmitter(lambda _fact: None))
     try:
         await lab.start()
         assert await lab.wait_until_serving()

@@ -100,7 +100,7 @@ async def exchanges(
     """
     loop = asyncio.get_running_loop()
     pairs = sorted(
-        (addresses.bind_pair("127.0.0.1:0") for _ in names),
+        (addresses.bind_udp_and_tcp("127.0.0.1:0") for _ in names),
         key=lambda pair: addresses.bound_address(pair[0]),
     )
     made: list[Exchange] = []
@@ -108,7 +108,7 @@ async def exchanges(
         keyring = (rings or {}).get(name)
         each = Exchange(name, addresses.bound_address(udp), keyring, compound=compound)
         await loop.create_datagram_endpoint(lambda each=each: each.datagrams, sock=udp)
-        each.server = await loop.create_server(each.links.accept, sock=tcp)
+        each.server = await loop.create_server(each.links.new_incoming_stream, sock=tcp)
         made.append(each)
     try:
         yield made

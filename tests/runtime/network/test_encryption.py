@@ -21,12 +21,12 @@ from cluster.encryption import (
     RECORD_BYTES_MAX,
     REPLAY_WINDOW,
     TAG_BYTES,
-    DatagramSeal,
+    DatagramCipher,
+    DecryptionSession,
     Keyring,
-    LinkSeal,
     SecretError,
-    Session,
     SocketAddress,
+    StreamCipher,
 )
 from cluster.facts import DropReason
 from cluster.messages import PushPull, Refusal
@@ -52,7 +52,7 @@ class Wire:
         self.sent: list[tuple[int, int, bytes]] = []
         self.accepted: list[tuple[int, bytes]] = []
         self.rejected: list[str] = []
-        self.seals: dict[int, DatagramSeal] = {}
+        self.seals: dict[int, DatagramCipher] = {}
         for number, each in enumerate(rings):
             self.boot(number, each)
 
@@ -63,7 +63,7 @@ class Wire:
         self.seals[number] = secrets.datagrams(send, f"n{number}")
 
     def send(self, number: int, to: int, payload: bytes) -> None:
-        self.deliver(number, to, self.seals[number].seal(payload, ("", to), f"n{to}"))
+        self.deliver(number, to, self.seals[number].encrypt(payload, ("", to), f"n{to}"))
 
     def deliver(self, number: int, to: int, data: bytes) -> None:
         self.sent.append((number, to, data))
@@ -114,7 +114,7 @@ def test_reflected_datagram_is_rejected(tmp_path: Path) -> None:
     seal = ring(tmp_path / "s", OLD).datagrams(lambda data, _: notices.append(data), "n0")
     for recipient in ("n1", "n0", ""):
         with pytest.raises(SealError) as raised:
-            seal.open(seal.seal(b"packet", ("", 1), recipient), ("", 1))
+            seal.open(seal.encrypt(b"packet", ("", 1), recipient), ("", 1))
         assert raised.value.code == "reflected"
     assert not notices
 
@@ -126,7 +126,7 @@ def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, se
     sent: list[bytes] = []
     accepted: list[bytes] = []
 
-    def boot(number: int) -> DatagramSeal:
+    def boot(number: int) -> DatagramCipher:
         return secrets.datagrams(lambda data, _: sent.append(data), f"n{number}")
 
     seals = [boot(number) for number in range(3)]
@@ -135,7 +135,7 @@ def test_misrouted_datagram_is_accepted_only_by_its_recipient(tmp_path: Path, se
         if rng.random() < 0.01:
             seals[node] = boot(node)
         elif not sent or rng.random() < 0.1:
-            sent.append(seals[node].seal(b"%d %d" % (other, step), ("", other), f"n{other}"))
+            sent.append(seals[node].encrypt(b"%d %d" % (other, step), ("", other), f"n{other}"))
         else:
             with suppress(SealError):
                 if opened := seals[node].open(rng.choice(sent[-3:]), ("", other)):
@@ -200,12 +200,12 @@ async def test_datagram_to_the_own_address_is_not_reported_as_a_wrong_secret(
 
 @given(st.permutations(range(1, 40)), st.integers(0, 2**40))
 def test_each_counter_is_accepted_once_in_any_order(order: list[int], base: int) -> None:
-    session = Session(cipher=None)  # pyrefly: ignore[bad-argument-type]
-    assert all(session.is_new(base + counter) for counter in order)
-    assert not any(session.is_new(base + counter) for counter in order)
-    assert session.is_new(base + 39 + REPLAY_WINDOW)
-    assert not session.is_new(base + 39)
-    assert session.is_new(base + 40)
+    session = DecryptionSession(cipher=None)  # pyrefly: ignore[bad-argument-type]
+    assert all(session.record_if_unseen(base + counter) for counter in order)
+    assert not any(session.record_if_unseen(base + counter) for counter in order)
+    assert session.record_if_unseen(base + 39 + REPLAY_WINDOW)
+    assert not session.record_if_unseen(base + 39)
+    assert session.record_if_unseen(base + 40)
 
 
 def test_node_with_the_old_secret_is_accepted_while_that_secret_is_listed(
@@ -255,7 +255,7 @@ def test_invalid_secret_file_error_explains_how_to_generate_a_secret(
 
 def linked(
     dialler: Keyring, acceptor: Keyring
-) -> tuple[LinkSeal, LinkSeal, list[bytes], list[bytes]]:
+) -> tuple[StreamCipher, StreamCipher, list[bytes], list[bytes]]:
     outgoing: list[bytes] = []
     incoming: list[bytes] = []
     a = dialler.link(outgoing.append, dialled=True)
@@ -274,13 +274,13 @@ def test_stream_round_trips_in_any_chunk_size(tmp_path: Path, size: int) -> None
     a, b, outgoing, incoming = linked(ring(tmp_path / "a", NEW, OLD), ring(tmp_path / "b", OLD))
     for piece in pieces(outgoing[0], size):
         assert not b.open(piece)
-    assert b.ready
+    assert b.can_send
     for piece in pieces(incoming[0], size):
         assert not a.open(piece)
-    assert a.ready
+    assert a.can_send
     long = os.urandom(2 * RECORD_BYTES_MAX + 1 if size > 7 else 99)
     for seal, other in ((a, b), (b, a)):
-        sealed = seal.seal(b"short") + seal.seal(long)
+        sealed = seal.encrypt(b"short") + seal.encrypt(long)
         assert b"short" not in sealed
         assert b"".join(other.open(piece) for piece in pieces(sealed, size)) == b"short" + long
 
@@ -290,7 +290,7 @@ def test_recorded_connection_cannot_be_replayed(tmp_path: Path) -> None:
     a, b, outgoing, incoming = linked(secrets, secrets)
     b.open(outgoing[0])
     a.open(incoming[0])
-    recorded = a.seal(b"write this")
+    recorded = a.encrypt(b"write this")
     assert b.open(recorded) == b"write this"
     with pytest.raises(SealError):
         b.open(recorded)
@@ -364,7 +364,7 @@ async def test_client_is_disconnected_when_its_secret_is_removed(tmp_path: Path)
         await soon(lambda: node.client_streams)
         ring(tmp_path / "node", NEW)
         assert secrets.refresh()
-        node.links.close_revoked()
+        node.links.close_revoked_connections()
         await soon(lambda: reader.ends == 1)
         assert isinstance(await asking, Refusal)
         await client.close()

@@ -98,7 +98,7 @@ async def test_frames_delayed_by_loss_are_sent_soon_after_healing(
         a.send(b, 1)  # Would be sent after 12.6 s.
         a.faults.apply(TransportFault("heal"))
         a.send(b, 2)
-        a.links.faults_changed()
+        a.links.on_faults_changed()
         a.send(b, 3)
         await soon(lambda: b.numbers == [0, 1, 2, 3])
 
@@ -134,7 +134,7 @@ def test_loss_drops_the_requested_fraction_deterministically() -> None:
     for _ in range(2):
         faults = TransportFaults(Random(3))
         faults.apply(TransportFault("loss", (N2,), fraction=0.25))
-        lots.append([faults.should_drop(N2, NOWHERE) for _ in range(2_000)])
+        lots.append([faults.should_drop_datagram(N2, NOWHERE) for _ in range(2_000)])
     assert lots[0] == lots[1]
     assert 0.2 < sum(lots[0]) / 2_000 < 0.3
 

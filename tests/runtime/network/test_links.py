@@ -91,7 +91,7 @@ async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
 
 
 async def test_refused_connection_is_reported_once_for_all_queued_messages() -> None:
-    udp, tcp = addresses.bind_pair("127.0.0.1:0")
+    udp, tcp = addresses.bind_udp_and_tcp("127.0.0.1:0")
     gone = addresses.bound_address(tcp)
     udp.close()
     tcp.close()
@@ -247,7 +247,7 @@ async def test_peer_dialled_at_a_different_address_has_one_link() -> None:
     """The dialled address differs from the advertised one behind a load balancer or NAT."""
     async with exchanges("n1", "n2") as (a, b):
         known = Address("192.0.2.7:7400")
-        b.links.readdress(known)
+        b.links.change_advertised_address(known)
         a.send(b, 1)
         await soon(lambda: b.numbers == [1])
         b.send(a, 2)
@@ -277,10 +277,10 @@ async def test_datagrams_arrive_and_junk_is_counted() -> None:
 
 
 def test_both_ports_have_the_same_number() -> None:
-    udp, tcp = addresses.bind_pair("127.0.0.1:0")
+    udp, tcp = addresses.bind_udp_and_tcp("127.0.0.1:0")
     assert udp.getsockname() == tcp.getsockname()
     with raises_kind(addresses.BindError, "address-in-use"):
-        addresses.bind_pair(addresses.bound_address(tcp))
+        addresses.bind_udp_and_tcp(addresses.bound_address(tcp))
     udp.close()
     tcp.close()
 

@@ -10,7 +10,7 @@ import pytest
 from cluster.inputs import NamesChanged
 from cluster.runtime.network import names
 from cluster.runtime.network.addresses import BindError, format_address
-from cluster.runtime.network.names import advertised_names, follow_names, resolve_own_addresses
+from cluster.runtime.network.names import advertised_names, resolve_own_addresses, watch_dns_changes
 from cluster.values.members import Address
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
@@ -66,7 +66,7 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
         (Address("10.0.0.1:1"), Address("10.0.0.2:1")), Address("10.0.0.1:1"), Address("10.0.0.1:2")
     )
     news: list[NamesChanged] = []
-    following = asyncio.create_task(follow_names(told, first, news.append))
+    following = asyncio.create_task(watch_dns_changes(told, first, news.append))
     service.hosts = {"me": ("10.0.0.3", "10.0.0.1"), "all": ()}
     await asyncio.sleep(0.05)
     assert news == []

@@ -7,7 +7,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.runtime.network.dialler import DIAL_TIMEOUT_S
 from cluster.runtime.network.links import CHECK_AGAIN_US, DIAL_AGAIN_US
-from cluster.runtime.network.reachability import Reachability
+from cluster.runtime.network.reachability import ReachabilityDetector
 from cluster.runtime.network.tcp_socket import KEEPALIVE
 from cluster.values.members import Address, NodeId
 
@@ -16,29 +16,29 @@ PEER, ADDRESS = NodeId("n2"), Address("127.0.0.1:7400")
 
 def replay(events: str) -> list[str]:
     """Apply one event per second to a probed peer, and return the kinds of the reported problems."""
-    paths = Reachability()
-    paths.probe_sent(PEER, ADDRESS)
+    paths = ReachabilityDetector()
+    paths.record_probe_sent(PEER, ADDRESS)
     now = SECOND
     for event in events.split():
         now += SECOND
         match event:
             case "probe":
-                paths.probe_sent(PEER, ADDRESS)
+                paths.record_probe_sent(PEER, ADDRESS)
             case "datagram":
                 paths.datagram_received(PEER)
             case "frame":
-                paths.tcp_received(PEER, now)
+                paths.record_tcp_received(PEER, now)
             case "failure":
-                paths.tcp_failed(PEER, "timeout", now)
+                paths.record_tcp_failure(PEER, "timeout", now)
             case "stall":
                 paths.write_stalled(PEER, 1_448, now - 1, now)
             case "same-stall":
                 paths.write_stalled(PEER, 1_448, 0, now)
             case "large" | "small":
-                paths.write_delivered(PEER, 1_448 if event == "large" else 600)
+                paths.record_delivered_write(PEER, 1_448 if event == "large" else 600)
             case _:
                 assert event == "wait"
-    return [problem.kind for problem in paths.problems(now)]
+    return [problem.kind for problem in paths.path_problems(now)]
 
 
 TCP_BLOCKED = "datagram failure " * 3
@@ -72,13 +72,13 @@ def test_problem_needs_a_contrast_between_two_kinds_of_traffic(
 
 
 def test_timeouts_report_dropped_tcp_on_an_idle_link_within_ten_seconds() -> None:
-    peer, paths = NodeId("n2"), Reachability()
-    paths.probe_sent(peer, Address("127.0.0.1:7402"))
+    peer, paths = NodeId("n2"), ReachabilityDetector()
+    paths.record_probe_sent(peer, Address("127.0.0.1:7402"))
     now = (
         KEEPALIVE["TCP_KEEPIDLE"] + KEEPALIVE["TCP_KEEPINTVL"] * KEEPALIVE["TCP_KEEPCNT"]
     ) * SECOND
     while (now := now + int(DIAL_TIMEOUT_S * SECOND)) <= 10 * SECOND:
         paths.datagram_received(peer)
-        paths.tcp_failed(peer, "timeout", now)
+        paths.record_tcp_failure(peer, "timeout", now)
         now += DIAL_AGAIN_US + CHECK_AGAIN_US
-    assert [problem.kind for problem in paths.problems(10 * SECOND)] == ["tcp-blocked"]
+    assert [problem.kind for problem in paths.path_problems(10 * SECOND)] == ["tcp-blocked"]

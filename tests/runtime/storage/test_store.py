@@ -19,7 +19,7 @@ from cluster.effects import DiskWrite, DropAll, DropHint, DropRecord, PutHint, P
 from cluster.runtime import clock
 from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_lock_conflict
 from cluster.runtime.storage.health import DiskHealth
-from cluster.runtime.storage.store import Batch, Later, Store
+from cluster.runtime.storage.store import Later, Store, WriteBatch
 from cluster.values.members import NodeId
 from cluster.values.versions import Record, Sibling, Versions, position
 from tests.runtime.failures import raises_kind
@@ -239,7 +239,7 @@ async def test_failed_write_is_rolled_back_and_later_writes_succeed(
     await disk.write(1, put(b"k", b"old"))
     real = Store._write
 
-    def full(_store: Store, _batch: Batch) -> None:
+    def full(_store: Store, _batch: WriteBatch) -> None:
         raise lmdb.DiskError("No space left on device")
 
     monkeypatch.setattr(Store, "_write", full)
@@ -277,7 +277,7 @@ async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
     disk.start()
     real, space = Store._write, [False]
 
-    def full(_store: Store, _batch: Batch) -> None:
+    def full(_store: Store, _batch: WriteBatch) -> None:
         raise OSError(5, "Input/output error")
 
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: space[0])
@@ -400,16 +400,18 @@ async def test_commit_count_is_monotonic(
     disk: Disk,
 ) -> None:
     disk.start()
-    counts = [disk.store.commits]
+    counts = [disk.store.commit_count]
     for token in range(1, 30):
         disk.store.persist(token, (put(b"%d" % token),))
-        counts.append(disk.store.commits)
+        counts.append(disk.store.commit_count)
         await soon(lambda token=token: token in disk.persisted, f"token {token}")
-        counts.append(disk.store.commits)
+        counts.append(disk.store.commit_count)
     assert counts == sorted(counts)
     assert counts[-1] == counts[0] + 29
     disk.reopen()
-    assert disk.store.commits == counts[-1], "the count distinguishes a restart from a stale copy"
+    assert disk.store.commit_count == counts[-1], (
+        "the count distinguishes a restart from a stale copy"
+    )
 
 
 def test_stale_directory_is_rejected_until_it_is_explicitly_accepted(
@@ -436,7 +438,7 @@ def test_epochs_rise_from_boot_to_boot(tmp_path: Path) -> None:
 def test_raised_epoch_persists_across_a_restart(tmp_path: Path) -> None:
     store = Store(tmp_path, "n1", "test", 64)
     later = store.epoch + 30 * 86_400_000
-    store.raise_epoch(later)
+    store.record_used_epoch(later)
     store.close()
     again = Store(tmp_path, "n1", "test", 64)
     assert again.epoch == later + 1

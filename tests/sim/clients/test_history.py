@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
-from cluster.analysis.exports import elle_files, pair_with_completions
+from cluster.analysis.exports import export_elle_files, pair_with_completions
 from cluster.analysis.history import OperationKind
 from cluster.config import SECOND, DataConfig
 from cluster.sim.clients.keys import KeyLog, jepsen_history
@@ -25,7 +25,7 @@ def test_exported_history_contains_every_operation() -> None:
     history = jepsen_history(trial.history)
     asked = pair_with_completions(history)
     assert len(asked) == len(trial.history.operations) > 50
-    files = elle_files(history)
+    files = export_elle_files(history)
     assert files[0].model == "rw-register"
     assert files[0].operations > 50
     assert sum(export.operations + export.left_out for export in files) == len(asked)

@@ -71,7 +71,7 @@ def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() ->
     log.end(first, "ok", 5)
     assert not log.complete
     assert list(log.operations.values()) == log.changes["r1"] == [first, open_]
-    assert log.writer("r1", second.value) is None
+    assert log.find_write("r1", second.value) is None
     assert log.waiting_since() == 3
 
 

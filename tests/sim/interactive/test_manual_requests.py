@@ -31,7 +31,7 @@ class User:
 
     @property
     def now(self) -> int:
-        return self.session.watched.world.now
+        return self.session.simulation.world.now
 
     def play_until(self, until: int, thin: int = 1) -> None:
         while True:
@@ -62,10 +62,10 @@ def test_second_put_replaces_the_first_and_survives_a_rewind() -> None:
     assert [sibling.value for sibling in response.versions.siblings] == [b"two"]
     stored = user.session.answer(ReplicaQuery(b"cat", response.replicas)).stored
     assert list(stored.values()) == [response.versions] * len(response.replicas)
-    end, digest = user.now, user.session.watched.world.digest()
+    end, digest = user.now, user.session.simulation.world.digest()
     user.session.answer(Rewind(end))
     user.play_until(end)
-    assert user.session.watched.world.digest() == digest
+    assert user.session.simulation.world.digest() == digest
 
 
 @pytest.mark.parametrize("nodes", [5, pytest.param(100, marks=pytest.mark.slow)])

@@ -15,7 +15,7 @@ from tests.sim.interactive.test_session import play
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.screen import paint as paint_matrix
-from tui.screens.panels.matrix_groups import node_groups
+from tui.screens.panels.matrix_groups import group_nodes_to_fit
 from tui.screens.ring.screen import paint as paint_ring
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
@@ -27,7 +27,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     """Return the views before and after an unwatched node is killed, and that node's name."""
     theatre = WatchSession(Setup(3, 120, rooms=0))
     facts: list[Fact] = play(theatre, START + 5 * SECOND)
-    watched = set(theatre.watched.watched)
+    watched = set(theatre.simulation.watched)
     assert len(watched) == WATCHED
     assert {f.node for f in facts} <= watched | {FAULT_SOURCE}
     for fact in facts:
@@ -42,7 +42,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     assert (view.sample.nodes, view.sample.agreeing, view.sample.views) == (120, 120, 1)
     healthy = view
 
-    killed = next(name for name in theatre.watched.faults.expected if name not in watched)
+    killed = next(name for name in theatre.simulation.faults.expected if name not in watched)
     assert not theatre.answer(ManualFault("kill", killed)).refused
     view = fold(view, play(theatre, START + 12 * SECOND))
     return healthy, view, killed
@@ -79,7 +79,7 @@ def test_wording_of_a_sampled_world() -> None:
 def test_node_groups_contain_every_node_once_in_order() -> None:
     names = [f"n{i}" for i in range(1, 1001)]
     for room in (1, 20, 48, 86, 999, 1_000):
-        cut = node_groups([*names], [*names[:32]], room, 10)
+        cut = group_nodes_to_fit([*names], [*names[:32]], room, 10)
         assert [name for held in cut.columns for name in held] == names
         assert len(cut.columns) <= room
         assert len({len(held) for held in cut.columns[:-1]}) <= 1

@@ -19,7 +19,14 @@ from cluster.facts import (
     TermBegan,
     WorkloadCounted,
 )
-from cluster.sim.interactive.commands import ManualFault, Play, Rewind, Setup, StepOnce, WatchAnswer
+from cluster.sim.interactive.commands import (
+    ManualFault,
+    Play,
+    Rewind,
+    Setup,
+    StepOnce,
+    WatchResponse,
+)
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
@@ -41,10 +48,10 @@ def play(theatre: WatchSession, until: int, thin: int = 1) -> list[Fact]:
 
 def digest(theatre: WatchSession) -> str:
     """Return the digest of the simulation's state."""
-    return theatre.watched.world.digest()
+    return theatre.simulation.world.digest()
 
 
-def do(theatre: WatchSession, verb: str, name: str = "") -> WatchAnswer:
+def do(theatre: WatchSession, verb: str, name: str = "") -> WatchResponse:
     """Send a command that must be accepted."""
     answer = theatre.answer(ManualFault(verb, name))
     assert not answer.refused, answer.refused
@@ -59,10 +66,10 @@ def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool])
     cut: list[Fact] = []
     theatre = WatchSession(Setup(11, 4, "kills", 30 * SECOND))
     for each in cuts:
-        now = theatre.watched.world.now
+        now = theatre.simulation.world.now
         cut += play(theatre, min(START + 9 * SECOND, now + each))
     for event in steps:
-        if theatre.watched.world.now < START + 8 * SECOND:
+        if theatre.simulation.world.now < START + 8 * SECOND:
             cut += theatre.answer(StepOnce("event" if event else "fact", LONG_US)).facts
     cut += play(theatre, START + 9 * SECOND)
     assert cut == whole
@@ -78,8 +85,8 @@ def test_rewind_reproduces_the_same_state(seed: int) -> None:
     for verb, name in (("kill", "n2"), ("isolate", "n4"), ("add", "")):
         answer = theatre.answer(ManualFault(verb, name))
         facts += answer.facts
-        facts += play(theatre, theatre.watched.world.now + rng.randrange(1, 2 * SECOND))
-    then, past = theatre.watched.world.now, digest(theatre)
+        facts += play(theatre, theatre.simulation.world.now + rng.randrange(1, 2 * SECOND))
+    then, past = theatre.simulation.world.now, digest(theatre)
     play(theatre, then + 4 * SECOND)
     assert digest(theatre) != past
 
@@ -99,7 +106,7 @@ def test_commands_after_a_rewind_replace_the_old_future() -> None:
 
     theatre.answer(Rewind(START + 7 * SECOND))
     play(theatre, START + 12 * SECOND)
-    assert theatre.watched.world.host("n3").running, "nobody has killed it in this past"
+    assert theatre.simulation.world.host("n3").running, "nobody has killed it in this past"
     assert digest(theatre) != killed
 
 
@@ -118,10 +125,10 @@ def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> Non
     play(theatre, START + 6 * SECOND)
     theatre.answer(Rewind(START + 5 * SECOND))
     play(theatre, START + 4 * SECOND)
-    before = theatre.watched.world.now
+    before = theatre.simulation.world.now
     assert theatre.answer(ManualFault("add")).rejection == "rewinding"
     assert theatre.answer(StepOnce("event", LONG_US)).rejection == "rewinding"
-    assert theatre.watched.world.now == before, "it is on its way, and nobody turns it"
+    assert theatre.simulation.world.now == before, "it is on its way, and nobody turns it"
     play(theatre, START + 5 * SECOND)
     do(theatre, "add")
 
@@ -129,7 +136,7 @@ def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> Non
 @pytest.mark.slow
 def test_every_manual_fault_can_be_undone() -> None:
     theatre = WatchSession(Setup(2, 5))
-    world = theatre.watched.world
+    world = theatre.simulation.world
     play(theatre, START + 5 * SECOND)
     do(theatre, "kill", "n2")
     assert world.host("n2").node is None
@@ -166,7 +173,7 @@ def test_scheduled_faults_are_reported_as_facts() -> None:
 def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
-    before = theatre.watched.world.handled
+    before = theatre.simulation.world.handled
     answer = theatre.answer(StepOnce("event", LONG_US))
     assert answer.events - before <= 1
     answer = theatre.answer(StepOnce("fact", LONG_US))
@@ -220,7 +227,7 @@ def test_links_can_be_cut_and_healed_manually() -> None:
         == "one-sided-partition"
     )
     assert theatre.answer(ManualFault("partition", "n1,n2")).message
-    network = theatre.watched.world.network
+    network = theatre.simulation.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
     assert theatre.answer(ManualFault("heal")).rejection == ""
@@ -232,27 +239,27 @@ def test_interactive_simulation_supports_other_architectures() -> None:
     theatre = WatchSession(Setup(4, 3, architecture="majority"))
     facts = play(theatre, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
-    assert theatre.watched.players.acknowledged > 20
+    assert theatre.simulation.players.acknowledged > 20
     assert theatre.answer(ManualFault("leave", "n3")).rejection == ""
 
 
 def test_zero_rate_generates_no_load() -> None:
     theatre = WatchSession(Setup(4, 3, answers_per_s=0))
     play(theatre, START + 8 * SECOND)
-    assert not theatre.watched.players.acknowledged
+    assert not theatre.simulation.players.acknowledged
     for _ in range(20):
-        theatre.watched.players.start_operation()
+        theatre.simulation.players.start_operation()
     play(theatre, START + 9 * SECOND)
-    assert theatre.watched.players.acknowledged
+    assert theatre.simulation.players.acknowledged
 
 
 def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     theatre = WatchSession(Setup(5, 3, answers_per_s=0))
     play(theatre, START + 3 * SECOND)
-    network = theatre.watched.world.network
+    network = theatre.simulation.world.network
 
     def lost(a: str, b: str) -> float:
-        sent = [network.datagram(NodeId(a), NodeId(b), 0) for _ in range(4_000)]
+        sent = [network.datagram_arrival_times(NodeId(a), NodeId(b), 0) for _ in range(4_000)]
         return sent.count(()) / len(sent)
 
     assert lost("n1", "n2") == 0

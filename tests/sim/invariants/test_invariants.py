@@ -24,14 +24,18 @@ from cluster.sim.clients.keys import KeyLog
 from cluster.sim.faults import Episode
 from cluster.sim.invariants.base import InvariantBrokenError, InvariantContext
 from cluster.sim.invariants.durability import (
-    DeletionInvariant,
-    DotInvariant,
     HistoryInvariant,
-    OwnerInvariant,
-    SurvivalInvariant,
+    OwnerHasDataInvariant,
+    SafeDeletionInvariant,
+    UniqueDotInvariant,
+    WriteSurvivalInvariant,
 )
-from cluster.sim.invariants.nodes import FactInvariant, IncidentInvariant, QueueInvariant
-from cluster.sim.invariants.responses import AnswerInvariant
+from cluster.sim.invariants.nodes import (
+    FactConsistencyInvariant,
+    IncidentInvariant,
+    QueueLimitInvariant,
+)
+from cluster.sim.invariants.responses import ResponseInvariant
 from cluster.sim.simulator import World
 from cluster.store.ring import partition_of
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -92,7 +96,7 @@ def held(*siblings: Sibling) -> Versions:
 @cache
 def reuse_a_dot() -> InvariantBrokenError:
     made = world(1)
-    dots, host = DotInvariant(judged(made)), made.hosts[N1]
+    dots, host = UniqueDotInvariant(judged(made)), made.hosts[N1]
 
     def store(value: bytes) -> None:
         dots.on_persist(host, Persist(1, (PutRecord(0, RAW, Record(held(sibling(value)))),)))
@@ -142,8 +146,8 @@ def pulse(incarnation: int) -> PulseReported:
     )
 
 
-def judge_of_words(own: int | None = None) -> FactInvariant:
-    judge = FactInvariant(judged())
+def judge_of_words(own: int | None = None) -> FactConsistencyInvariant:
+    judge = FactConsistencyInvariant(judged())
     judge.own_incarnation = lambda name, epoch: own
     return judge
 
@@ -198,8 +202,8 @@ def test_different_rings_for_equal_members_are_detected() -> None:
 # --- answers -------------------------------------------------------------------------------------
 
 
-def judge_of_answers(made: World) -> AnswerInvariant:
-    return AnswerInvariant(judged(made))
+def judge_of_answers(made: World) -> ResponseInvariant:
+    return ResponseInvariant(judged(made))
 
 
 @cache
@@ -263,7 +267,7 @@ def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
 def lose_a_write_at_one_node() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
-    judge = SurvivalInvariant(judged(log=history))
+    judge = WriteSurvivalInvariant(judged(log=history))
     return finds("survival", lambda: judge.check_key(KEY, EMPTY, "n3"))
 
 
@@ -278,7 +282,7 @@ def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
     acknowledged(history)
     blind = acknowledged(history)
     final = Versions({"n1.1.1": 1, "n2.1.1": 1}, (sibling(blind, "n2.1.1"),))
-    judge = SurvivalInvariant(judged(log=history))
+    judge = WriteSurvivalInvariant(judged(log=history))
     finds("survival", lambda: judge.check_key(KEY, final, "n3"))
 
 
@@ -287,13 +291,13 @@ def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
     first = acknowledged(history)
     second = acknowledged(history, saw=held(sibling(first)))
     third = acknowledged(history, saw=held(sibling(second, "n2.1.1")))
-    SurvivalInvariant(judged(log=history)).check_key(KEY, held(sibling(third, "n3.1.1")), "n3")
+    WriteSurvivalInvariant(judged(log=history)).check_key(KEY, held(sibling(third, "n3.1.1")), "n3")
 
 
 def test_write_whose_replicas_were_all_destroyed_is_excused_and_counted() -> None:
     history = KeyLog()
     acknowledged(history)
-    judge = SurvivalInvariant(judged(log=history, lost=True))
+    judge = WriteSurvivalInvariant(judged(log=history, lost=True))
     judge.check_key(KEY, EMPTY, "n3")
     assert judge.excused == 1
 
@@ -303,7 +307,7 @@ def test_resurrected_value_is_detected() -> None:
     value = acknowledged(history)
     delete = history.begin_operation(1, "delete", KEY, 0, read=held(sibling(value)))
     history.end(delete, "ok", 1)
-    judge = SurvivalInvariant(judged(log=history))
+    judge = WriteSurvivalInvariant(judged(log=history))
     gone = Versions({"n1.1.1": 1, "n2.1.1": 1}, (sibling(None, "n2.1.1"),))
     judge.check_key(KEY, gone, "n3")
     finds("resurrection", lambda: judge.check_key(KEY, held(sibling(value)), "n3"))
@@ -352,10 +356,10 @@ def test_history_check_detects_an_unexplained_value() -> None:
 
 def test_queue_over_its_limit_is_detected() -> None:
     made = world(1)
-    QueueInvariant(judged(made)).check_periodically()
+    QueueLimitInvariant(judged(made)).check_periodically()
     for number in range(200):
         made.hosts[N1].timers["probe", str(number)] = 0
-    error = finds("bounds", QueueInvariant(judged(made)).check_periodically)
+    error = finds("bounds", QueueLimitInvariant(judged(made)).check_periodically)
     assert error.code == "limit-exceeded"
     assert "timers" in error.message
 
@@ -369,7 +373,7 @@ def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     drop = Persist(1_000, (DropRecord(partition, RAW),))
     host = made.hosts[N1]
     host.disk.persist(put_it)
-    judge = DeletionInvariant(judged(made))
+    judge = SafeDeletionInvariant(judged(made))
     finds("deletion", lambda: judge.on_persist(host, drop))
     made.hosts[owners[0]].disk.durable.apply(put_it.writes)
     judge.on_persist(host, drop)
@@ -392,7 +396,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
     history = KeyLog()
     op = history.begin_operation(1, "write", KEY, made.now - 5 * SECOND)
     history.end(op, "ok", made.now - 4 * SECOND)
-    judge = OwnerInvariant(judged(made, history))
+    judge = OwnerHasDataInvariant(judged(made, history))
     node = made.hosts[N1].node
     assert node is not None
     changed = fact(RingChanged(node.placement.table(), 0, 0))

@@ -11,7 +11,7 @@ from cluster.config import DataConfig
 from cluster.messages import ReadResponse
 from cluster.sim.clients.keys import KeyLog, KeyOperation
 from cluster.sim.invariants.base import InvariantBrokenError, ViolationCode
-from cluster.sim.invariants.typed_values import TypedValueInvariant
+from cluster.sim.invariants.typed_values import CrdtValueInvariant
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove, Update
 from cluster.values.members import NodeId
 from cluster.values.typed_records import update_versions
@@ -38,7 +38,7 @@ class Story:
 
     def __init__(self, *, lost: bool = False) -> None:
         self.history = KeyLog()
-        self.judge = TypedValueInvariant(judged(log=self.history, lost=lost))
+        self.judge = CrdtValueInvariant(judged(log=self.history, lost=lost))
 
     def did(
         self, kind: OperationKind, *, amount: int = 1, value: str = "", after: Context | None = None

@@ -42,7 +42,7 @@ Café.
 def opened(folder: Path, data: bytes) -> Deck:
     path = folder / "deck.md"
     path.write_bytes(data)
-    return open_deck(str(path), measures=MEASURES, pairs=frozenset(PAIRS))
+    return open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 
 @pytest.mark.parametrize(

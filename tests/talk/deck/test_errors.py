@@ -326,7 +326,9 @@ EVERY = [
 def test_all_errors_are_reported_without_follow_on_errors(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
-    found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(
+        str(tmp_path / "many.md"), measures=MEASURES, experiment_names=frozenset()
+    )
     said = [(Path(error.path).name, error.line) for error in found]
     assert said == [(name, line) for name, line, _ in EVERY]
 
@@ -335,7 +337,9 @@ def test_all_errors_are_reported_without_follow_on_errors(tmp_path: Path) -> Non
 def test_multiple_errors_have_this_wording(tmp_path: Path) -> None:
     (tmp_path / "many.md").write_text(MANY)
     (tmp_path / "more.md").write_text(MORE)
-    found = find_deck_errors(str(tmp_path / "many.md"), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(
+        str(tmp_path / "many.md"), measures=MEASURES, experiment_names=frozenset()
+    )
     for error, (_, _, words) in zip(found, EVERY, strict=True):
         assert words in error.sentence
 
@@ -377,10 +381,10 @@ def test_error_list_is_consistent_with_the_first_error(
 ) -> None:
     path = tmp_path_factory.getbasetemp() / "shuffled.md"
     path.write_text("\n".join(lines))
-    found = find_deck_errors(str(path), measures=MEASURES, pairs=frozenset())
+    found = find_deck_errors(str(path), measures=MEASURES, experiment_names=frozenset())
     first: list[DeckError] = []
     try:
-        open_deck(str(path), measures=MEASURES, pairs=frozenset())
+        open_deck(str(path), measures=MEASURES, experiment_names=frozenset())
     except DeckError as error:
         first.append(error)
     assert bool(first) == bool(found)

@@ -27,13 +27,15 @@ EXAMPLES = re.findall(
 
 @pytest.mark.parametrize("text", EXAMPLES)
 def test_guide_examples_are_valid_presenterm_decks(text: str) -> None:
-    deck = read_deck(text, GUIDE, measures=MEASURES, pairs=frozenset(PAIRS), load=read_deck_text)
+    deck = read_deck(
+        text, GUIDE, measures=MEASURES, experiment_names=frozenset(PAIRS), load=read_deck_text
+    )
     assert deck.slides
     assert presenterm_warnings(text, "guide.md") == []
 
 
 def test_complete_guide_example_has_no_warnings() -> None:
-    deck = read_deck(EXAMPLES[0], "guide.md", measures=MEASURES, pairs=frozenset(PAIRS))
+    deck = read_deck(EXAMPLES[0], "guide.md", measures=MEASURES, experiment_names=frozenset(PAIRS))
     assert lint(deck) == []
     assert overflow_warnings(deck) == []
     assert len(EXAMPLES) > 3

@@ -46,7 +46,7 @@ def read(text: str, **files: str) -> Deck:
             raise FileNotFoundError(2, "No such file or directory", path)
         return files[name]
 
-    return read_deck(text, "deck.md", measures=MEASURES, pairs=PAIRS, load=load)
+    return read_deck(text, "deck.md", measures=MEASURES, experiment_names=PAIRS, load=load)
 
 
 def mistake(text: str, **files: str) -> DeckError:

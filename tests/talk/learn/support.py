@@ -132,7 +132,7 @@ class Reader:
         await self.until(
             lambda: app.in_menu or "Step " in self.screen or app.state.selection.screen != "home"
         )
-        await self.until(lambda: app.in_menu or self.state.next != "wait")
+        await self.until(lambda: app.in_menu or self.state.next_action != "wait")
 
 
 @asynccontextmanager

@@ -14,21 +14,21 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
         await reader.press("w", *"cat", "enter", *"typo", "enter")
-        assert reader.state.next == "act"
+        assert reader.state.next_action == "act"
         await reader.press(*WRITE)
-        assert reader.state.outcomes[0].as_expected
+        assert reader.state.outcomes[0].is_as_expected
         await reader.press("enter")
         await reader.press("k")
-        assert reader.state.next == "choose"
+        assert reader.state.next_action == "choose"
         await reader.press("down", "k")
-        assert reader.state.outcomes[1].as_expected
+        assert reader.state.outcomes[1].is_as_expected
         assert "Two replicas are left." in reader.screen
         for width, height in ((40, 12), (60, 20), (100, 30), (120, 36), (200, 55)):
             lines = reader.app.frame(reader.app.displayed_scene(), width, height).lines()
             assert any("Lesson 1" in line for line in lines)
         await reader.press("enter", "enter")
         assert reader.app.in_menu
-    assert CompletedLessons(tmp_path / "progress").names == {short_lesson().progress_name}
+    assert CompletedLessons(tmp_path / "progress").names == {short_lesson().progress_id}
 
 
 async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) -> None:
@@ -39,12 +39,12 @@ async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) ->
         await reader.press("enter")
         await reader.press("enter")
         await reader.press("right", "k")
-        assert reader.state.next == "rebuild"
+        assert reader.state.next_action == "rebuild"
         assert "n4" in reader.state.detour
         await reader.press("enter")
-        assert (reader.state.current, reader.state.next) == (1, "choose")
+        assert (reader.state.current, reader.state.next_action) == (1, "choose")
         await reader.press("up", "k")
-        assert reader.state.outcomes[1].as_expected
+        assert reader.state.outcomes[1].is_as_expected
         await reader.press("ctrl+r")
         assert (reader.state.current, reader.state.outcomes) == (0, {})
 

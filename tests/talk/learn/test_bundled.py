@@ -9,11 +9,11 @@ from cluster.values.members import NodeId
 from talk.deck.model import line_text
 from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
 from talk.learn.card import paginate
-from talk.learn.card_text import card_sections, measured_paragraphs
+from talk.learn.card_text import card_sections, outcome_paragraphs
 from talk.learn.check import has_passed, report_lines, run_lesson
-from talk.learn.lesson import Lesson, manual_page, open_lessons, read_lesson
+from talk.learn.lesson import Lesson, manual_page_name, open_lessons, read_lesson
 from talk.learn.session import LessonSession
-from talk.learn.state import LessonState, Outcome
+from talk.learn.state import LessonState, StepOutcome
 from tests.talk.learn.support import short_lesson
 from tui.cli.manual_pages import page_files
 from tui.view.key_operation import KeyOperation
@@ -55,7 +55,7 @@ def test_lesson_has_a_question_and_ends_with_elixir_and_a_concept_page(lesson: L
     assert any(step.choices and step.cue for step in lesson.steps)
     recap = lesson.steps[-1].text
     assert any(block.language == "elixir" for block in recap)
-    (page,) = (manual_page(url) for block in recap for url in block.links)
+    (page,) = (manual_page_name(url) for block in recap for url in block.links)
     assert page.startswith("concepts/")
     assert page in page_files()
 
@@ -76,7 +76,7 @@ def test_reads_that_fail_for_the_same_reason_share_one_line() -> None:
         KeyOperation("get", "cat", "", NodeId(name), 0, outcome="failed", detail=detail)
         for name, detail in (("n2", "no master"), ("n3", "no master"), ("n4", "timeout"))
     )
-    merged, other = (each.text[0][0] for each in measured_paragraphs(Outcome(operations=reads)))
+    merged, other = (each.text[0][0] for each in outcome_paragraphs(StepOutcome(operations=reads)))
     assert "n2 and n3" in merged
     assert "n4" in other
 
@@ -98,7 +98,7 @@ async def test_step_after_an_unexpected_result_gets_a_new_cluster() -> None:
         on_tick=lambda session: phases.add((session.state.current, session.state.phase)),
     )
     assert (1, "preparing") in phases
-    assert state.outcomes[1].as_expected
+    assert state.outcomes[1].is_as_expected
 
 
 async def test_wait_that_times_out_does_not_block_the_lesson() -> None:
@@ -117,7 +117,7 @@ async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes
 
     def wait_once(session: LessonSession) -> None:
         state = session.state
-        if state.current == 3 and state.is_open and not waited:
+        if state.current == 3 and state.is_awaiting_user and not waited:
             waited.append(state.current)
             backend.play(660 * SECOND)
 

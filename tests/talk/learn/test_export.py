@@ -10,7 +10,7 @@ import pytest
 
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.export import render_page
-from talk.learn.recorder import ClipLibrary, record_lesson
+from talk.learn.recorder import FrameRowStore, record_lesson
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tests.talk.learn.support import TEXT, run_command, short_lesson
 
@@ -36,7 +36,7 @@ def test_exported_page_links_only_to_itself(tmp_path: Path) -> None:
 @pytest.mark.real
 @pytest.mark.slow
 async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> None:
-    library, path = ClipLibrary(), tmp_path / "page.html"
+    library, path = FrameRowStore(), tmp_path / "page.html"
     recorded = await record_lesson(short_lesson(), SimulatedLessonBackend(1), library, 1)
     await asyncio.to_thread(path.write_text, render_page([recorded], library, real_processes=False))
     step = "document.getElementById('lesson-1-2')"

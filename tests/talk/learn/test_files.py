@@ -27,7 +27,7 @@ def test_own_lesson_does_not_share_progress_with_a_bundled_one(tmp_path: Path) -
     (bundled,) = open_lessons(BUNDLED / "1-saved.md")
     (tmp_path / "1-saved.md").write_text(TEXT)
     (own,) = open_lessons(tmp_path)
-    assert bundled.progress_name == "1-saved" != own.progress_name
+    assert bundled.progress_id == "1-saved" != own.progress_id
 
 
 def test_upper_case_mark_selects_the_correct_answer() -> None:

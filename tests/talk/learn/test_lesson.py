@@ -9,7 +9,7 @@ import pytest
 from talk.deck.model import Act, DeckError
 from talk.learn.controls import is_same_fault
 from talk.learn.progress import CompletedLessons
-from talk.learn.state import LessonState, Outcome
+from talk.learn.state import LessonState, StepOutcome
 from tests.talk.learn.support import TEXT, short_lesson
 
 
@@ -23,7 +23,7 @@ def test_step_is_divided_into_text_answers_and_explanation() -> None:
     assert (len(step.text), len(step.explanation)) == (1, 1)
     assert (step.instruction, step.key) == ("Kill n3.", "cat")
     assert step.action is not None
-    assert step.action.words == "kill n3"
+    assert step.action.command_text == "kill n3"
 
 
 @pytest.mark.parametrize(
@@ -52,20 +52,20 @@ def test_going_back_neither_repeats_an_action_nor_changes_an_answer() -> None:
     state = LessonState(short_lesson())
     state.end_rebuild()
     state.begin_action()
-    state.end_action(Outcome())
-    assert state.forward()
-    assert state.next == "choose"
+    state.end_action(StepOutcome())
+    assert state.go_to_next_page()
+    assert state.next_action == "choose"
     state.choose(1)
     state.begin_action()
-    state.end_action(Outcome())
+    state.end_action(StepOutcome())
     for _ in range(5):
         state.back()
         state.choose(1)
-    assert (state.shown, state.current, state.next) == (0, 1, "reveal")
-    assert [state.forward() for _ in range(4)] == [False, False, False, True]
-    assert (state.choices, state.next, state.is_complete) == ({1: 0}, "finish", True)
-    state.begin_detour("Killed n1.")
-    assert state.next == "finish"
+    assert (state.shown, state.current, state.next_action) == (0, 1, "reveal")
+    assert [state.go_to_next_page() for _ in range(4)] == [False, False, False, True]
+    assert (state.choices, state.next_action, state.is_complete) == ({1: 0}, "finish", True)
+    state.record_unplanned_change("Killed n1.")
+    assert state.next_action == "finish"
 
 
 def test_split_can_be_entered_from_either_side() -> None:

@@ -22,14 +22,14 @@ async def test_exit_between_actions_starts_a_detour(during_cue: bool, expected: 
     backend = ExitingBackend(1)
     session = LessonSession(short_lesson(), backend)
     try:
-        while session.state.next == "wait":
+        while session.state.next_action == "wait":
             await session.pass_time()
         if during_cue:
-            session.forward()
+            session.advance_lesson()
         backend.exited = frozenset({NodeId("n2")})
-        while session.state.next == "wait":
+        while session.state.next_action == "wait":
             await session.pass_time()
         await session.pass_time()
-        assert session.state.next == expected
+        assert session.state.next_action == expected
     finally:
         await session.stop()

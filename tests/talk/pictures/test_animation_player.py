@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.experiments.overlay.simulation import broadcast_traces
+from cluster.experiments.overlay.simulation import record_broadcast_traces
 from talk.deck.model import Diagram
 from talk.deck.vocabulary import LIVES, WAVES
 from talk.pictures.animations import KIND, AnimationPlayer
@@ -30,7 +30,7 @@ def test_deck_wave_names_match_the_simulated_waves() -> None:
 
 def test_animation_clock_runs_pauses_and_resets() -> None:
     screening = AnimationPlayer(1)
-    screening.film = broadcast_traces(1, 30)
+    screening.film = record_broadcast_traces(1, 30)
     assert screening.playback_us(CALM, 10.0, frozen=False) == 0
     assert screening.playback_us(CALM, 10.5, frozen=False) == 500_000
     assert screening.playback_us(CALM, 12.0, frozen=True) == 500_000
@@ -70,13 +70,13 @@ def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     assert screening.playback_us(CALM, 1.0, frozen=False) == 0
     assert screening.playback_us(CALM, 2.0, frozen=False) == 0
     assert "simulating" in said(CALM, DiagramData())
-    screening.film = broadcast_traces(1, 30)
+    screening.film = record_broadcast_traces(1, 30)
     assert screening.playback_us(CALM, 9.0, frozen=False) == 0
 
 
 @pytest.mark.wording
 def test_named_wave_stops_at_its_end_and_the_default_loops() -> None:
-    timeline = broadcast_traces(1, 30)
+    timeline = record_broadcast_traces(1, 30)
     late = 10_000_000
     assert "Broadcast tree" in said(CALM, DiagramData(traces=timeline, playback_us=late))
     assert "30 of 30 reached" in said(CALM, DiagramData(traces=timeline, playback_us=late))

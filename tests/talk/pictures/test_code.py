@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from pygments.token import STANDARD_TYPES
 
-from talk.pictures.code import PLAIN, highlighted
+from talk.pictures.code import PLAIN, highlight_syntax
 from tests.tui.draw.colour_vision import contrast
 from tests.tui.draw.test_colours import COLOURED, FIXED, TEXT_MIN, shown
 from tui.draw.frame import Ink
@@ -29,17 +29,18 @@ def test_highlighting_preserves_the_text(language: str) -> None:
     for path in FILES.get(language, FILES["elixir"]):
         lines = lines_of(path)
         assert (
-            tuple("".join(t for t, _ in parts) for parts in highlighted(lines, language)) == lines
+            tuple("".join(t for t, _ in parts) for parts in highlight_syntax(lines, language))
+            == lines
         )
 
 
 def test_different_tokens_get_different_roles() -> None:
-    (parts,) = highlighted(("def of(room), do: :got_it",), "elixir")
+    (parts,) = highlight_syntax(("def of(room), do: :got_it",), "elixir")
     roles = dict(parts)
     assert len({roles["def"], roles["room"], roles[":got_it"]}) == 3
     assert all(is_known_role(role) for role in roles.values())
     assert not is_known_role(SYNTAX + "nonsense")
-    assert highlighted(("a b",), "") == ([("a b", PLAIN)],)
+    assert highlight_syntax(("a b",), "") == ([("a b", PLAIN)],)
 
 
 @pytest.mark.parametrize("depth", FIXED)
@@ -50,7 +51,7 @@ def test_every_syntax_colour_has_enough_contrast(palette: Palette, depth: Colour
         role
         for language, files in FILES.items()
         for path in files
-        for parts in highlighted(lines_of(path), language)
+        for parts in highlight_syntax(lines_of(path), language)
         for text, role in parts
         if text.strip()
     }

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 
 from cluster.facts import FaultInjected, WorkloadCounted
 from cluster.values.members import NodeId
-from talk.pictures.answers import paint_answers, paint_kills
+from talk.pictures.answers import paint_kill_counts, paint_workload_totals
 from talk.pictures.nodes import chart_maximum, paint_nodes
-from talk.pictures.panels import paint_cluster, paint_membership, paint_recovery
+from talk.pictures.panels import paint_cluster, paint_membership, paint_recovery_timeline
 from talk.pictures.rooms import paint_tiles
 from tests.tui.picture import assert_known_roles
 from tests.tui.rooms_story import CALM, EMPTYING, HOME_AGAIN, TWINS, fallen, thousand, twins
@@ -104,7 +104,9 @@ def test_matrix_names_a_cut_link() -> None:
 
 
 def test_tally_counts_the_kills_of_each_node() -> None:
-    before, after = (paint_kills(scene_at(at), 74, 1).lines()[0] for at in (KILLED - MS, RECOVERED))
+    before, after = (
+        paint_kill_counts(scene_at(at), 74, 1).lines()[0] for at in (KILLED - MS, RECOVERED)
+    )
     assert "×1" not in before
     assert re.findall(r"(n\d) ×1", after) == ["n4"]
 
@@ -116,7 +118,9 @@ def test_outage_clock_runs_until_an_operation_succeeds() -> None:
 
     def strip(count: int, now_s: int) -> str:
         view = ClusterView(load=load, history=tuple(samples[:count]))
-        return paint_answers(Scene(view=view, now=now_s * SECOND), 100, 1).lines()[0].strip()
+        return (
+            paint_workload_totals(Scene(view=view, now=now_s * SECOND), 100, 1).lines()[0].strip()
+        )
 
     assert strip(4, 3) == "120 acknowledged   7 refused or timed out   2.0 s without an answer"
     assert strip(4, 8).endswith("7.0 s without an answer")
@@ -126,7 +130,7 @@ def test_outage_clock_runs_until_an_operation_succeeds() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("glyphs", ["braille", "ascii"])
 def test_pictures_render_at_any_size_and_glyph_set(glyphs: str) -> None:
-    painters = (paint_nodes, paint_tiles, paint_cluster, paint_membership, paint_recovery)
+    painters = (paint_nodes, paint_tiles, paint_cluster, paint_membership, paint_recovery_timeline)
     for scene in (scene_at(DEAD), rooms_at(EMPTYING, fallen), rooms_at(TWINS, twins)):
         for width, height in ((36, 6), (44, 13), (62, 32), (74, 9), (114, 18), (200, 60)):
             for paint in painters:

@@ -7,13 +7,13 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 
-from cluster.experiments.pairs.model import PAIRS, PairRecord, play
+from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
 from talk.deck.model import Diagram
 from talk.pictures.big_font import render_large_text
 from talk.pictures.pair import paint_pair
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
-from tui.draw.pair_picture import shared_figures, unshared_figures
+from tui.draw.pair_picture import comparable_metrics, unpaired_metrics
 from tui.scene import Scene
 from tui.view.model import ClusterView
 
@@ -25,7 +25,7 @@ SIZES = [(116, 26), (56, 14)]
 @cache
 def played(name: str) -> tuple[PairRecord, tuple[str, ...]]:
     said: list[str] = []
-    return play(name, 7, said.append), tuple(said)
+    return run_experiment(name, 7, said.append), tuple(said)
 
 
 def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str:
@@ -62,9 +62,9 @@ def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:
     record, text = played(name)[0], painted(name, 116, 40)
     for claim in record.claims:
         assert claim.text in text
-    for way, figure in unshared_figures(record):
+    for way, figure in unpaired_metrics(record):
         assert f"{'✕' if way == 'wrong' else '✓'} {figure.name[:40]}" in text
-    assert len(shared_figures(record)) >= 1
+    assert len(comparable_metrics(record)) >= 1
     assert f"{len(record.claims)} of {len(record.claims)} claims held" in text
 
 
@@ -109,7 +109,7 @@ def test_key_figures_are_large_if_the_slide_shows_the_claims(
     lines = painted("two-masters", width, height, claimed=True).split("\n")
     slabs = [line for line in lines if line.startswith("✕ Don't  ██")]
     assert len(slabs) == asked
-    names = [both.name for both in shared_figures(record)[:2]]
+    names = [both.name for both in comparable_metrics(record)[:2]]
     assert [name for name in names if name in lines] == names[:asked]
     lost = "\n".join(render_large_text(f"{record.wrong[0].value:.0f}", 40, 3) or [])
     assert all(row.rstrip() in "\n".join(lines) for row in lost.split("\n") if asked)

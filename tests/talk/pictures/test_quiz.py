@@ -6,7 +6,13 @@ import pytest
 
 from talk.deck.model import Diagram
 from talk.pictures.animations import AnimationPlayer
-from talk.pictures.appendix import CODE_MIN, QUIZ_ANIMATION_US, excerpts, paint_quiz, simulate_quiz
+from talk.pictures.appendix import (
+    CODE_MIN,
+    QUIZ_ANIMATION_US,
+    handler_source_excerpts,
+    paint_quiz,
+    simulate_quiz,
+)
 from talk.pictures.slide import DiagramData, render_diagram
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.scene import Scene
@@ -24,13 +30,13 @@ def test_midpoint_matches_the_golden_frame(width: int, height: int) -> None:
 
 @pytest.mark.wording
 def test_each_code_excerpt_fits_its_column() -> None:
-    assert len(excerpts()) == len(QUIZ.variants)
-    for lines in excerpts():
+    assert len(handler_source_excerpts()) == len(QUIZ.variants)
+    for lines in handler_source_excerpts():
         assert 5 <= len(lines) <= 11
         assert lines[0].startswith("def heart(")
         assert all(len(line) <= CODE_MIN and "self" not in line for line in lines)
     text = "\n".join(paint_quiz(QUIZ, 0, 116, 26).lines())
-    assert all(line in text for lines in excerpts() for line in lines)
+    assert all(line in text for lines in handler_source_excerpts() for line in lines)
 
 
 @pytest.mark.wording

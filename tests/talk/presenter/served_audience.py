@@ -43,7 +43,7 @@ async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[AudiencePage, E
         while True:
             # A stage creates a new frame even when nothing has changed.
             easel.frame = easel.frame.copy()
-            page_server.changed()
+            page_server.send_current_screen()
             await asyncio.sleep(1 / 30)
 
     running = asyncio.create_task(run())

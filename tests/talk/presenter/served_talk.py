@@ -9,11 +9,11 @@ from contextlib import asynccontextmanager
 from cluster.config import MS, SECOND
 from talk.deck.model import Deck
 from talk.deck.parser import read_deck
-from talk.presenter.follower import PerformanceFollower
+from talk.presenter.follower import TalkTimingTracker
 from talk.presenter.model import PresenterCommand, PresenterMoment
-from talk.presenter.server import Notes
+from talk.presenter.server import PresenterViewServer
 from talk.presenter.state import presenter_moment
-from talk.presenter.timing import build_programme
+from talk.presenter.timing import build_deck_outline
 from talk.rehearsal import UNKNOWN, TalkTimings
 from talk.stage.measures import MEASURES
 from talk.stage.performance import Performance
@@ -81,7 +81,9 @@ Thank you.
 def small(more: str = "") -> Deck:
     """Return a deck with a title and three slides. The second slide injects a fault."""
     text = TEXT.replace("```claim", f"{more}```claim")
-    return read_deck(text, "small.md", measures=MEASURES, pairs=frozenset(), load=_nothing)
+    return read_deck(
+        text, "small.md", measures=MEASURES, experiment_names=frozenset(), load=_nothing
+    )
 
 
 def _nothing(path: str) -> str:
@@ -102,11 +104,11 @@ class Hand:
         self.pressed.append((do, slide))
         match do:
             case "next":
-                self.performance.forward()
+                self.performance.step_forward()
             case "back":
-                self.performance.backward()
+                self.performance.step_backward()
             case "go":
-                self.performance.go_to(slide - 1)
+                self.performance.go_to_slide(slide - 1)
             case "again":
                 self.performance.restart_slide()
             case "still":
@@ -125,8 +127,8 @@ class PresentedTalk:
         self.performance = Performance(deck or small(), self.backend)
         self.hand = Hand(self.performance)
         self.pace = pace
-        self.programme = build_programme(self.performance.deck, pace)
-        self.follower = PerformanceFollower(len(self.performance.deck.slides))
+        self.programme = build_deck_outline(self.performance.deck, pace)
+        self.follower = TalkTimingTracker(len(self.performance.deck.slides))
         self.now_s = 1_000.0
 
     async def pass_time(self, us: int = TICK_US) -> None:
@@ -168,7 +170,7 @@ async def presented(
     """Yield a talk at its first slide."""
     talk = PresentedTalk(pace, deck)
     try:
-        talk.performance.go_to(0)
+        talk.performance.go_to_slide(0)
         await talk.pass_time()
         yield talk
     finally:
@@ -176,17 +178,17 @@ async def presented(
 
 
 @asynccontextmanager
-async def served(host: str = "127.0.0.1") -> AsyncGenerator[tuple[Notes, Hand]]:
+async def served(host: str = "127.0.0.1") -> AsyncGenerator[tuple[PresenterViewServer, Hand]]:
     """Serve the presenter's view of the small talk in real time."""
     performance = Performance(small(), PacedBackend(SimulatedBackend(7)))
     hand = Hand(performance)
-    notes = Notes(performance, hand)
-    performance.go_to(0)
+    notes = PresenterViewServer(performance, hand)
+    performance.go_to_slide(0)
 
     async def run() -> None:
         while True:
             performance.tick()
-            notes.changed()
+            notes.update_timers()
             await asyncio.sleep(1 / 30)
 
     await notes.start(host, 0)

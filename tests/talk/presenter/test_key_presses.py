@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from talk.presenter.key_presses import KEY_ROLE, split_key_presses, wrap_note
+from talk.presenter.key_presses import KEY_ROLE, split_speech_and_key_presses, wrap_note
 from tui.view.text_width import text_width
 
 
@@ -17,7 +17,7 @@ from tui.view.text_width import text_width
     ],
 )
 def test_only_key_presses_are_marked(paragraph: str, presses: tuple[str, ...]) -> None:
-    assert split_key_presses(paragraph)[1::2] == presses
+    assert split_speech_and_key_presses(paragraph)[1::2] == presses
 
 
 @pytest.mark.parametrize("width", [16, 21, 40])

@@ -14,8 +14,8 @@ from talk.presenter.server import (
     CONNECTIONS_MAX,
     KEYS_PER_SECOND_MAX,
     VIEWS_MAX,
-    Notes,
     NotesError,
+    PresenterViewServer,
     generate_token,
 )
 from talk.stage.app import StageApp, StageOptions
@@ -26,11 +26,11 @@ from tests.talk.presenter.served_talk import Hand, served, small
 WITHIN_S = 20.0
 
 
-def socket_of(notes: Notes) -> str:
+def socket_of(notes: PresenterViewServer) -> str:
     return notes.address.replace("/notes?", "/ws?")
 
 
-def port_of(notes: Notes) -> int:
+def port_of(notes: PresenterViewServer) -> int:
     return int(notes.address.split(":")[2].split("/")[0])
 
 
@@ -211,7 +211,7 @@ async def test_views_are_closed_when_the_talk_ends() -> None:
         await until(line, "desk")
         await notes.stop()
         assert await closed(line) == 1001
-        assert notes.views == 0
+        assert notes.viewer_count == 0
 
 
 @pytest.mark.wording
@@ -220,9 +220,9 @@ async def test_port_in_use_raises_a_notes_error() -> None:
         with pytest.raises(
             NotesError, match=f"cannot serve the notes at 127.0.0.1:{port_of(notes)}"
         ):
-            await Notes(hand.performance, hand).start("127.0.0.1", port_of(notes))
+            await PresenterViewServer(hand.performance, hand).start("127.0.0.1", port_of(notes))
         with pytest.raises(NotesError, match="out of range"):
-            await Notes(hand.performance, hand).start("127.0.0.1", 70_000)
+            await PresenterViewServer(hand.performance, hand).start("127.0.0.1", 70_000)
 
 
 async def test_stage_executes_the_commands_of_a_view() -> None:

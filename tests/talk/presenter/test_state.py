@@ -12,16 +12,16 @@ from talk.deck.model import Deck, Slide
 from talk.deck.parser import read_deck
 from talk.presenter.cue_text import plain_lines
 from talk.presenter.model import StageMessage, decode_key
-from talk.presenter.timing import build_programme
-from talk.rehearsal import UNKNOWN, TalkTiming, TalkTimings
+from talk.presenter.timing import build_deck_outline
+from talk.rehearsal import UNKNOWN, RehearsalTiming, TalkTimings
 from tests.talk.presenter.served_talk import presented, small
 
 DIES, RUMOUR = "What happens when a node dies?", "The rumour spreads"
 REHEARSED = TalkTimings(
     (
-        TalkTiming({DIES: 30.0, RUMOUR: 100.0}, {"the others notice": 0.8}),
-        TalkTiming({DIES: 50.0}, {"the others notice": 1.1}),
-        TalkTiming({DIES: 40.0}),
+        RehearsalTiming({DIES: 30.0, RUMOUR: 100.0}, {"the others notice": 0.8}),
+        RehearsalTiming({DIES: 50.0}, {"the others notice": 1.1}),
+        RehearsalTiming({DIES: 40.0}),
     )
 )
 
@@ -224,13 +224,13 @@ async def test_state_round_trips_through_json() -> None:
 
 def test_question_slides_are_labelled_by_question_number() -> None:
     slides = [Slide(n, f"s{n}", question=q) for n, q in enumerate((0, 0, 1, 1, 12, 0), 1)]
-    cards = build_programme(Deck("t", tuple(slides)), UNKNOWN).cards
+    cards = build_deck_outline(Deck("t", tuple(slides)), UNKNOWN).cards
     assert [card.label for card in cards] == ["1", "2", "1", "1b", "12", "6"]
     assert [card.number for card in cards] == [1, 2, 3, 4, 5, 6]
 
 
 def test_unplanned_slides_share_the_remaining_time() -> None:
-    talk = build_programme(small(), REHEARSED)
+    talk = build_deck_outline(small(), REHEARSED)
     assert [card.plan_s for card in talk.cards] == [0.0, 60.0, 120.0, 420.0]
     assert [card.usual_s for card in talk.cards] == [None, 40.0, 100.0, None]
     assert talk.total_s == 600

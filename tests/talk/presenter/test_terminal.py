@@ -16,7 +16,7 @@ from talk.presenter.terminal.app import PresenterApp
 from talk.presenter.terminal.connection import TOKEN_REJECTED, connection_from_url
 from talk.presenter.terminal.layout import paint
 from talk.presenter.terminal.panels import TerminalState
-from talk.rehearsal import TalkTiming, TalkTimings
+from talk.rehearsal import RehearsalTiming, TalkTimings
 from tests.talk.presenter.served_talk import PresentedTalk, presented, served
 from tests.tui.picture import assert_golden, assert_known_roles
 from tui.draw.themes import AppearanceOptions
@@ -25,7 +25,7 @@ SIZES = ((120, 36), (80, 24))
 DIES = "What happens when a node dies?"
 REHEARSED = TalkTimings(
     tuple(
-        TalkTiming({DIES: 50.0}, {"the others notice": wait})
+        RehearsalTiming({DIES: 50.0}, {"the others notice": wait})
         for wait in (0.78, 0.81, 0.74, 1.02, 0.79)
     )
 )

@@ -61,15 +61,15 @@ class Board:
 
     def go(self, place: int = 0) -> None:
         """Go to a slide."""
-        self.take(self.director.go_to(place, self.moment))
+        self.take(self.director.go_to_slide(place, self.moment))
 
     def space(self) -> None:
         """Press the forward key."""
-        self.take(self.director.forward(self.moment))
+        self.take(self.director.step_forward(self.moment))
 
     def back(self) -> None:
         """Press the back key."""
-        self.take(self.director.backward(self.moment))
+        self.take(self.director.step_backward(self.moment))
 
     def again(self) -> None:
         """Restart the slide with a new cluster."""
@@ -82,7 +82,7 @@ class Board:
 
     def prepared(self, trouble: str = "") -> None:
         """Report that the cluster is ready."""
-        self.take(self.director.on_prepared(self.moment, trouble))
+        self.take(self.director.on_cluster_prepared(self.moment, trouble))
 
     def did(self, *, done: bool = True, said: str = "did it") -> None:
         """Complete the oldest pending action."""

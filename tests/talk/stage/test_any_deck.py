@@ -91,7 +91,9 @@ def presses(deck: Deck) -> int:
 
 
 def at_the_end(board: Board) -> bool:
-    return board.director.waits_for() == "end" or board.director.notice == "this is the last slide"
+    return (
+        board.director.wait_reason() == "end" or board.director.notice == "this is the last slide"
+    )
 
 
 def walk(board: Board) -> set[int]:
@@ -135,7 +137,7 @@ def test_returning_to_a_slide_runs_no_action_before_a_key(
 ) -> None:
     board = Board(deck)
     board.true = set(NAMES)
-    board.take(board.director.go_to(place, board.moment, returning=True))
+    board.take(board.director.go_to_slide(place, board.moment, returning=True))
     for _ in range(looks):
         if board.director.preparing:
             board.prepared()

@@ -16,8 +16,8 @@ from talk.stage.performance import Performance
 from talk.stage.recorded import open_recording
 from talk.stage.simulated import SimulatedBackend
 from tests.talk.small_decks import GOOD, read
-from tui.screens.panels.followed import playing_rows
-from tui.status.stories.sequence import sequence_of
+from tui.screens.panels.followed import trace_replay_progress
+from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
 
 
@@ -49,7 +49,7 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
 
 
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
-    deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, pairs=frozenset(PAIRS))
+    deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
     place = next(
         i for i, s in enumerate(deck.slides) if s.diagrams and s.diagrams[0].kind == "sequence"
     )
@@ -57,17 +57,17 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     performance, seconds = Performance(deck, backend, unattended=True), [0.0]
     app = StageApp(performance, StageOptions(), {}, lambda: seconds[0])
     try:
-        performance.go_to(place)
+        performance.go_to_slide(place)
         await performance.settled()
         await backend.pass_time(60 * SECOND)
         performance.tick()
         assert backend.stands == "kill n2"
-        story, rows_before = playing_rows(app.stage_scene().scene)
+        story, rows_before = trace_replay_progress(app.stage_scene().scene)
         assert story is not None
         assert operation_kind(story) == "put"
         seconds[0] += 30
-        _, rows_after = playing_rows(app.stage_scene().scene)
-        assert rows_before < rows_after == len(sequence_of(story, performance.view).rows)
+        _, rows_after = trace_replay_progress(app.stage_scene().scene)
+        assert rows_before < rows_after == len(sequence_diagram_of(story, performance.view).rows)
     finally:
         await performance.stop()
 

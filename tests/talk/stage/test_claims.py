@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config import MS, SECOND
-from cluster.experiments.pairs.model import PairClaim, PairRecord
+from cluster.experiments.pairs.model import AssertionResult, PairRecord
 from cluster.facts import Fact, HintStored, Payload, RoomExited, WorkloadCounted
 from cluster.values.members import NodeId
 from cluster.values.rooms import Token
@@ -15,13 +15,13 @@ from talk.deck.model import ALL, DeckClaim, Predicate, Relation, Slide, When
 from talk.stage.claims import (
     ClaimResult,
     SlideClaims,
-    claim_document,
+    claim_as_json,
     describe_predicate,
     format_claim,
     format_measurement,
     is_met,
 )
-from talk.stage.evidence import FactsSince, MeasuredValue
+from talk.stage.evidence import FactStatistics, MeasuredValue
 from tui.view.model import ClusterView
 
 BEGAN = 1_000 * SECOND
@@ -126,7 +126,7 @@ def test_counts_do_not_depend_on_batch_order(order: list[int], cut: int) -> None
         *(fact(3 + n, BEGAN + n, HintStored(N1, "k", 1)) for n in range(2)),
         fact(5, BEGAN + 9, RoomExited("room-2", Token(1, N1, 1), "closed")),
     ]
-    there, back = FactsSince(VIEW, BEGAN), FactsSince(VIEW, BEGAN)
+    there, back = FactStatistics(VIEW, BEGAN), FactStatistics(VIEW, BEGAN)
     there.observe(facts)
     shuffled = [facts[place] for place in order]
     back.observe(shuffled[:cut])
@@ -136,7 +136,7 @@ def test_counts_do_not_depend_on_batch_order(order: list[int], cut: int) -> None
 
 
 def test_facts_before_the_start_are_not_counted() -> None:
-    since = FactsSince(VIEW, BEGAN)
+    since = FactStatistics(VIEW, BEGAN)
     since.observe([fact(1, BEGAN - SECOND), fact(2, BEGAN - 100 * MS), fact(3, BEGAN)])
     assert since.facts == 2, "a clock may be a little behind, not a second"
 
@@ -233,7 +233,7 @@ def test_slow_machine_relaxes_the_availability_bound_and_reports_it() -> None:
         "the value and the relaxed bound"
     )
     assert "90%" not in format_measurement(answered(95, 2.0))
-    assert claim_document(answered(90, 2.0))["stretch"] == 2
+    assert claim_as_json(answered(90, 2.0))["stretch"] == 2
 
 
 def test_slow_machine_does_not_relax_other_bounds() -> None:
@@ -262,23 +262,23 @@ def test_broken_claim_records_the_fact_that_broke_it() -> None:
     assert judged.at == BEGAN + SECOND
     assert judged.measured is not None
     assert judged.measured.fact == crash
-    assert claim_document(judged)["fact"] == ["n1", 1, 2]
+    assert claim_as_json(judged)["fact"] == ["n1", 1, 2]
     assert format_claim(judged).startswith("✕ rooms crash  1 ")
 
 
 def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
     checked = (
-        PairClaim("moved few", True, 17.0, "<=", 19.0, "%", 10_000, "keys"),
-        PairClaim("moved many", False, 17.0, ">=", 80.0, "%", 10_000, "keys"),
-        PairClaim("of nothing", False, 0.0, "==", 0.0, "", 0, "keys"),
+        AssertionResult("moved few", True, 17.0, "<=", 19.0, "%", 10_000, "keys"),
+        AssertionResult("moved many", False, 17.0, ">=", 80.0, "%", 10_000, "keys"),
+        AssertionResult("of nothing", False, 0.0, "==", 0.0, "", 0, "keys"),
     )
     record = PairRecord("modulo", 7, "", "", 1, (), (), (), checked)
     slide = SlideClaims(Slide(1, claims=(DeckClaim("", None, pair="modulo"),)), VIEW, BEGAN)
-    assert slide.pending_pairs == ["modulo"]
-    slide.add_pair_record(record)
-    slide.add_pair_record(record)
+    assert slide.pending_experiments == ["modulo"]
+    slide.add_experiment_record(record)
+    slide.add_experiment_record(record)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
-    assert slide.pending_pairs == []
+    assert slide.pending_experiments == []
     slide.observe([], VIEW, BEGAN + SECOND, 1.0)
     slide.close(VIEW, BEGAN + SECOND)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]

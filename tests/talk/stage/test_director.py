@@ -49,7 +49,7 @@ def on(*slides_: object, **kwargs: bool) -> Board:
 
 def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
     board = on(slide(1, cue(KILL, on=KEY), steps=2, need=FIVE), slide(2))
-    assert board.director.waits_for() == "key"
+    assert board.director.wait_reason() == "key"
     board.space()
     board.space()
     assert board.director.step == 2
@@ -60,7 +60,7 @@ def test_space_reveals_the_steps_then_starts_the_cue_then_advances() -> None:
     assert board.states == ["done"]
     board.space()
     assert board.director.slide.number == 2
-    assert board.director.waits_for() == "end"
+    assert board.director.wait_reason() == "end"
     board.space()
     assert board.director.notice == AT_LAST_SLIDE
 
@@ -205,7 +205,7 @@ def test_going_back_reveals_all_steps_and_runs_no_action() -> None:
     board.prepared()
     board.passes(60 * SECOND)
     assert board.acts == acts
-    assert board.director.waits_for() == "key"
+    assert board.director.wait_reason() == "key"
     board.space()
     assert board.acts == [*acts, "kill n4"], "the key does it again"
 
@@ -255,7 +255,7 @@ def test_equal_requirements_reuse_the_cluster_unless_it_has_faults() -> None:
 def test_wait_is_not_evaluated_before_its_slide_is_entered() -> None:
     board = on(slide(1, need=FIVE), slide(2, cue(Wait(so("x"), SECOND), Say("too early"))))
     board.true.add("x")  # The condition is left over from the previous slide.
-    board.take(board.director.forward(board.moment))
+    board.take(board.director.step_forward(board.moment))
     assert isinstance(board.orders[-1], Enter)
     assert board.states == ["pending"]
     assert not board.director.caption
@@ -307,7 +307,7 @@ def test_cue_starts_on_a_condition_or_after_a_delay() -> None:
             need=FIVE,
         )
     )
-    assert board.director.waits_for() == "cue", "the first cue starts automatically"
+    assert board.director.wait_reason() == "cue", "the first cue starts automatically"
     board.passes(2 * SECOND)
     assert board.states == ["done", "pending"]
     board.true.add("split")
@@ -333,7 +333,7 @@ def test_questions_and_appendix_are_reached_only_by_jumping() -> None:
     last = replace(slide(6), appendix=True)
     board = on(slide(1), slide(2), question, more, behind, last)
     board.space()
-    assert board.director.waits_for() == "end"
+    assert board.director.wait_reason() == "end"
     board.go(2)
     board.space()
     assert board.director.slide.number == 4, "the rest of the answer"
@@ -384,7 +384,7 @@ def test_next_cue_can_be_retargeted_to_another_node() -> None:
     board = Board(deck(slide(1, kill)))
     board.go()
     assert board.director.target_node == "n3"
-    board.director.retarget("n4")
+    board.director.set_target_node("n4")
     assert board.director.target_node == "n4"
     board.space()
     waits = board.director.runs[0].cue.steps[1]

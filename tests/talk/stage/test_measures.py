@@ -10,12 +10,12 @@ from cluster.config import SECOND
 from cluster.facts import Fact, RoomCounted, StallNoticed, TermRefused
 from cluster.values.members import NodeId
 from talk.deck.model import ALL
-from talk.stage.evidence import UNKNOWN, Evidence, FactsSince
+from talk.stage.evidence import UNKNOWN, Evidence, FactStatistics
 from talk.stage.measures import MEASURES
 from tests.talk.stage import stories
 from tui.view.model import ClusterView
 
-EMPTY = Evidence(ClusterView(), SECOND, FactsSince(ClusterView(), SECOND))
+EMPTY = Evidence(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Looks], str, str, float | None]
 """A test case: (measure, scenario, phase, operator, bound). A bound of None expects no value."""
 ROWS: list[Row] = [
@@ -177,7 +177,7 @@ def test_measure_is_unknown_without_facts(name: str) -> None:
 
 
 def test_stale_term_rejections_are_counted_with_their_fact() -> None:
-    since = FactsSince(ClusterView(), SECOND)
+    since = FactStatistics(ClusterView(), SECOND)
     n1 = NodeId("n1")
     fact = Fact(n1, 1, 1, SECOND, SECOND, TermRefused(n1, 1, 2), (), "reported")
     stall = Fact(n1, 1, 2, SECOND, SECOND, StallNoticed(1), (), "reported")
@@ -190,7 +190,7 @@ def test_stale_term_rejections_are_counted_with_their_fact() -> None:
 
 
 def test_answers_in_uses_the_last_count_of_the_room() -> None:
-    since, lab = FactsSince(ClusterView(), SECOND), NodeId("lab")
+    since, lab = FactStatistics(ClusterView(), SECOND), NodeId("lab")
     evidence = Evidence(ClusterView(), SECOND, since)
 
     def counted(seq: int, room: str, held: int) -> Fact:

@@ -11,24 +11,27 @@ DECK = Deck("t", (Slide(1), Slide(2), Slide(3, question=4), Slide(4, question=4)
 
 
 def test_digits_name_a_slide() -> None:
-    assert NumberEntry().with_digit("0").with_digit("2").slide_index(DECK) == 1
-    assert NumberEntry().with_digit("5").slide_index(DECK) == 4
+    assert NumberEntry().with_digit("0").with_digit("2").slide_index_or_error(DECK) == 1
+    assert NumberEntry().with_digit("5").slide_index_or_error(DECK) == 4
 
 
 def test_a_question_goes_to_the_first_slide_that_answers_it() -> None:
-    assert NumberEntry().for_question().with_digit("4").slide_index(DECK) == 2
-    assert NumberEntry().for_question().slide_index(DECK) == 2
+    assert NumberEntry().new_question_input().with_digit("4").slide_index_or_error(DECK) == 2
+    assert NumberEntry().new_question_input().slide_index_or_error(DECK) == 2
 
 
 @pytest.mark.wording
 def test_unknown_number_reports_the_valid_range() -> None:
-    assert NumberEntry().with_digit("9").slide_index(DECK) == "enter a slide from 1 to 5"
+    assert NumberEntry().with_digit("9").slide_index_or_error(DECK) == "enter a slide from 1 to 5"
     assert (
-        NumberEntry().for_question().with_digit("9").slide_index(DECK)
+        NumberEntry().new_question_input().with_digit("9").slide_index_or_error(DECK)
         == "enter a question from 4 to 4"
     )
     assert (
-        NumberEntry().for_question().with_digit("1").slide_index(Deck("t", (Slide(1),)))
+        NumberEntry()
+        .new_question_input()
+        .with_digit("1")
+        .slide_index_or_error(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
@@ -37,37 +40,42 @@ def test_too_many_digits_restart_the_entry() -> None:
     dial = NumberEntry()
     for digit in "123451":
         dial = dial.with_digit(digit)
-    assert isinstance(dial.slide_index(DECK), str), "there is no slide 51"
+    assert isinstance(dial.slide_index_or_error(DECK), str), "there is no slide 51"
     assert dial.text == "51"
 
 
 @pytest.mark.wording
 def test_preview_shows_the_target_while_typing() -> None:
     titled = Deck("t", (Slide(1, "One"), Slide(2, "Why so?", question=12), Slide(3, question=2)))
-    assert NumberEntry().preview(titled) == ""
-    assert NumberEntry().for_question().preview(titled) == "enter a question, 2 to 12…"
+    assert NumberEntry().describe_target(titled) == ""
     assert (
-        NumberEntry().for_question().with_digit("1").preview(titled)
+        NumberEntry().new_question_input().describe_target(titled) == "enter a question, 2 to 12…"
+    )
+    assert (
+        NumberEntry().new_question_input().with_digit("1").describe_target(titled)
         == "enter a question from 2 to 12"
     )
     assert (
-        NumberEntry().for_question().with_digit("1").with_digit("2").preview(titled)
+        NumberEntry().new_question_input().with_digit("1").with_digit("2").describe_target(titled)
         == "question 12: Why so?"
     )
-    assert NumberEntry().with_digit("1").preview(titled) == "slide 1: One"
-    assert NumberEntry().with_digit("3").preview(titled) == "slide 3"
-    assert NumberEntry().with_digit("9").preview(titled) == "enter a slide from 1 to 3"
+    assert NumberEntry().with_digit("1").describe_target(titled) == "slide 1: One"
+    assert NumberEntry().with_digit("3").describe_target(titled) == "slide 3"
+    assert NumberEntry().with_digit("9").describe_target(titled) == "enter a slide from 1 to 3"
     assert (
-        NumberEntry().for_question().preview(Deck("t", (Slide(1),)))
+        NumberEntry().new_question_input().describe_target(Deck("t", (Slide(1),)))
         == "this deck has no question slides"
     )
 
 
 def test_arrows_select_questions_but_not_slides() -> None:
     deck = Deck("t", (Slide(1), Slide(2, question=3), Slide(3, question=7), Slide(4, question=9)))
-    asked = NumberEntry().for_question()
-    assert [asked.moved(1, deck).number, asked.moved(-1, deck).number] == [3, 9]
-    assert asked.with_digit("7").moved(1, deck).number == 9
-    assert asked.with_digit("9").moved(1, deck).number == 3
-    assert NumberEntry().with_digit("2").moved(1, deck) == NumberEntry("2")
-    assert asked.moved(1, Deck("t", (Slide(1),))) == asked
+    asked = NumberEntry().new_question_input()
+    assert [
+        asked.with_adjacent_question(1, deck).number,
+        asked.with_adjacent_question(-1, deck).number,
+    ] == [3, 9]
+    assert asked.with_digit("7").with_adjacent_question(1, deck).number == 9
+    assert asked.with_digit("9").with_adjacent_question(1, deck).number == 3
+    assert NumberEntry().with_digit("2").with_adjacent_question(1, deck) == NumberEntry("2")
+    assert asked.with_adjacent_question(1, Deck("t", (Slide(1),))) == asked

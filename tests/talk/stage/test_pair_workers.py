@@ -6,7 +6,7 @@ import asyncio
 import signal
 import sys
 
-from cluster.experiments.pairs.model import play
+from cluster.experiments.pairs.model import run_experiment
 from talk.stage.pair_worker import PairWorkers
 
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
@@ -24,9 +24,9 @@ async def test_sleeping_worker_is_not_killed() -> None:
 
 
 async def test_preloaded_pair_is_returned_once_and_then_run_again() -> None:
-    record = play("three-ways", 1)
+    record = run_experiment("three-ways", 1)
     players = PairWorkers(1)
-    players.preload([record])
+    players.preload_results([record])
     steps: list[str] = []
     assert await players.play("three-ways", steps.append) is record
     assert steps == []

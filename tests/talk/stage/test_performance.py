@@ -64,10 +64,10 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     hurried = Performance(
         deck(*(slide(n, need=ClusterSpec(nodes=n, answers_per_s=0)) for n in (1, 2, 3))), backend
     )
-    hurried.go_to(0)
+    hurried.go_to_slide(0)
     await turns(hurried)
-    hurried.go_to(1)
-    hurried.go_to(2)
+    hurried.go_to_slide(1)
+    hurried.go_to_slide(2)
     await turns(hurried)
     backend.open.set()
     await hurried.settled()
@@ -90,12 +90,12 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
         backend,
     )
     backend.open.set()
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     backend.open.clear()
-    told.forward()
+    told.step_forward()
     await turns(told)
-    told.go_to(1)
+    told.go_to_slide(1)
     await turns(told)
     assert backend.making == 0, "preparation waits for the running action"
     backend.open.set()
@@ -113,13 +113,13 @@ async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
         backend,
     )
     backend.open.set()
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     backend.open.clear()
-    told.forward()
+    told.step_forward()
     await turns(told)
     assert backend.doing == 1
-    told.go_to(1)
+    told.go_to_slide(1)
     await turns(told)
     assert backend.doing == 0
     backend.open.set()
@@ -133,13 +133,13 @@ async def test_action_of_the_previous_slide_does_not_complete_a_current_one() ->
     again = Performance(
         deck(slide(1, cue(Act("play", ("modulo",)), Act("heal"))), slide(2)), backend
     )
-    again.go_to(0)
+    again.go_to_slide(0)
     again.tick()
     assert backend.doing == 0
     await asyncio.sleep(0)
     assert backend.doing == 1
-    again.go_to(1)
-    again.go_to(0)
+    again.go_to_slide(1)
+    again.go_to_slide(0)
     again.tick()
     await asyncio.sleep(0)
     assert backend.doing == 2
@@ -157,18 +157,18 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
     backend.open.set()
     backend.trouble = error
     told = Performance(deck(slide(1, need=THREE), slide(2, cue(Act("heal"))), slide(3)), backend)
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     assert str(error) in told.director.notice
     assert str(error) in told.fallback
-    told.forward()
+    told.step_forward()
     for _ in range(2):  # The first press retries the cluster, and the second retries the action.
         await told.settled()
         told.tick()
     await told.settled()
     assert told.director.runs[0].state == "failed"
     assert str(error) in told.director.notice
-    told.forward()
+    told.step_forward()
     assert told.director.slide.number == 3
     await told.stop()
 
@@ -181,7 +181,7 @@ async def test_progress_count_updates_one_line() -> None:
             return ActResult("10 keys moved")
 
     told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     told.tick()
     await told.settled()
@@ -193,11 +193,11 @@ async def test_a_new_cluster_begins_with_an_empty_view() -> None:
     told = Performance(
         deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
     )
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     told.tick()
     assert len(told.view.nodes) == 3
-    told.forward()
+    told.step_forward()
     await told.settled()
     assert sorted(told.view.nodes) == ["n1", "n2"]
     assert told.renewed == 2
@@ -220,11 +220,11 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         need=THREE,
     )
     told = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
-    told.go_to(0)
+    told.go_to_slide(0)
     for _ in range(2_000):
         await told.settled()
         told.tick()
-        if not told.busy and told.director.waits_for() == "end":
+        if not told.is_busy and told.director.wait_reason() == "end":
             break
         await told.backend.pass_time(50 * MS)
     told.finish()
@@ -252,21 +252,21 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
         need=ClusterSpec(nodes=1, rooms=2, architecture="single"),
     )
     told = Performance(Deck("", (whole,)), Slow(1), unattended=True)
-    told.go_to(0)
+    told.go_to_slide(0)
     await told.settled()
     told.tick()
     await told.settled()
     told.tick()
-    assert told.results[0].state == "held"
+    assert told.claim_results[0].state == "held"
     await told.stop()
 
 
 async def test_stop_cancels_pending_work() -> None:
     backend = Gated()
     told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
-    told.go_to(0)
+    told.go_to_slide(0)
     await turns(told)
-    assert told.busy
+    assert told.is_busy
     await told.stop()
-    assert not told.busy
+    assert not told.is_busy
     assert backend.making == 0

@@ -45,11 +45,11 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
     """Return a performance at the second slide, just after n3 was killed."""
     told = Performance(DECK, backend)
     told.recording = open_recording(path, DECK, real_time=False)
-    told.go_to(1)
+    told.go_to_slide(1)
     await told.settled()
     told.tick()
-    told.forward()
-    told.forward()
+    told.step_forward()
+    told.step_forward()
     await told.settled()
     told.tick()
     assert told.director.runs[0].at == 1
@@ -67,23 +67,23 @@ async def play(told: Performance, us: int) -> None:
 async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     told = await on(path, SimulatedBackend(7))
     step = told.director.step
-    assert told.toggle_recording()
+    assert told.toggle_recorded_playback()
     assert (told.backend.makes, told.backend.simulated) == (False, True)
     assert told.director.slide.number == 2
     assert told.director.step == step
     assert told.director.runs[0].state == "waiting"
     await play(told, 8 * SECOND)
     assert told.director.caption == "Somebody noticed."
-    told.forward()
+    told.step_forward()
     await play(told, 20 * SECOND)
     assert told.director.runs[0].state == "done"
-    told.forward()
+    told.step_forward()
     await told.settled()
     assert told.director.slide.number == 3
     assert told.shown[-1].slide_index == 1
     assert [j.state for j in told.shown[-1].results] == ["held", "held", "held"]
     await play(told, 10 * SECOND)
-    assert [j.state for j in told.results] == ["held"]
+    assert [j.state for j in told.claim_results] == ["held"]
     await told.stop()
 
 
@@ -93,16 +93,16 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     assert told.director.runs[0].state == "late", "this wait does not name the recording"
     assert told.backend.makes
     for _ in range(2):
-        told.forward()
+        told.step_forward()
     told.restart_slide()
     await told.settled()
     told.tick()
     for _ in range(2):
-        told.forward()
+        told.step_forward()
     await told.settled()
     told.tick()
-    assert told.toggle_recording()
-    assert told.toggle_recording(), "and back again"
+    assert told.toggle_recorded_playback()
+    assert told.toggle_recorded_playback(), "and back again"
     assert told.backend.makes
     assert told.director.preparing
     await told.stop()
@@ -112,11 +112,11 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
     told = Performance(read(text), Lame(1))
     told.recording = open_recording(path, told.deck, real_time=False)
-    told.go_to(1)
+    told.go_to_slide(1)
     await told.settled()
     told.tick()
-    told.forward()
-    told.forward()
+    told.step_forward()
+    told.step_forward()
     await told.settled()
     told.tick()
     await play(told, 5 * SECOND + 100 * MS)
@@ -130,8 +130,8 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
 
 async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> None:
     told = await on(path, SimulatedBackend(3))
-    told.toggle_recording()
-    told.toggle_recording()
+    told.toggle_recorded_playback()
+    told.toggle_recorded_playback()
     await told.settled()
     told.tick()
     assert (told.backend.makes, told.backend.simulated) == (True, True)
@@ -148,7 +148,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
 
     told = Performance(DECK, Broken(1))
     told.recording = open_recording(path, DECK, real_time=False)
-    told.go_to(1)
+    told.go_to_slide(1)
     await told.settled()
     assert not told.backend.makes
     told.tick()
@@ -158,11 +158,11 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
 
 async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
     told = Performance(DECK, SimulatedBackend(1))
-    assert not told.toggle_recording()
+    assert not told.toggle_recorded_playback()
     assert told.director.notice == NO_RECORDING
     await told.stop()
     alone = Performance(DECK, open_recording(path, DECK, real_time=False))
-    assert not alone.toggle_recording()
+    assert not alone.toggle_recorded_playback()
     assert alone.director.notice == ONLY_RECORDING
     await alone.stop()
 

@@ -9,7 +9,7 @@ import pytest
 
 from talk.deck.model import line_text
 from talk.deck.parser import open_deck, read_deck
-from talk.deck.versions import matching_slide
+from talk.deck.versions import matching_slide_index
 from talk.stage.performance import Performance
 from talk.stage.reload import DeckReloader
 from talk.stage.simulated import SimulatedBackend
@@ -29,7 +29,7 @@ class EditedTalk:
         self.path.write_text(text)
         self.performance = Performance(open_deck(str(self.path)), SimulatedBackend(1))
         self.director = self.performance.director
-        self.performance.go_to(1)
+        self.performance.go_to_slide(1)
         self.performance.tick()
         self._reloader = DeckReloader(
             self.performance, lambda: open_deck(str(self.path)), count().__next__
@@ -49,7 +49,7 @@ class EditedTalk:
 async def test_talk_stays_on_its_slide_and_step(tmp_path: Path) -> None:
     body = "\n<!-- pause -->\nb\n<!-- pause -->\nc"
     talk = EditedTalk(tmp_path, slides("A", "B", body=f"old{body}"))
-    talk.performance.forward()
+    talk.performance.step_forward()
     talk.save(slides("New", "A", "B", body=f"new{body}"))
     assert (talk.director.slide.title, talk.director.step, talk.text) == ("B", 1, "new")
 
@@ -74,7 +74,7 @@ async def test_error_keeps_the_old_version_until_it_is_fixed(tmp_path: Path) -> 
 
 async def test_cue_restarts_only_if_the_demo_was_edited(tmp_path: Path) -> None:
     talk = EditedTalk(tmp_path, slides("A", "B", body=CUE))
-    talk.performance.forward()
+    talk.performance.step_forward()
     talk.save(slides("A", "B", body=f"more text\n{CUE}"))
     assert talk.director.caption == "second"
     talk.save(slides("A", "B", body=CUE.replace("first", "edited")))
@@ -100,4 +100,4 @@ async def test_saved_source_file_updates_its_excerpt(tmp_path: Path) -> None:
 )
 def test_slide_is_found_after_an_edit(old: str, place: int, new: str, expected: int) -> None:
     before, after = (read_deck(slides(*titles), "deck.md") for titles in (old, new))
-    assert matching_slide(before, place, after) == expected
+    assert matching_slide_index(before, place, after) == expected

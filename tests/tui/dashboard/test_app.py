@@ -117,7 +117,7 @@ async def test_key_prompt_takes_letters_as_text_and_not_as_shortcuts() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("K")
-        await see(pilot, lambda: app.keys.inspector.typing and "q quit" not in shown(app))
+        await see(pilot, lambda: app.keys.inspector.is_prompt_open and "q quit" not in shown(app))
         await pilot.press("q", "k", "1", "backspace", "colon", "7")
         await see_text(pilot, "qk:7")
         await pilot.press("enter")

@@ -119,13 +119,13 @@ async def test_theme_mono_command_removes_colour() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
         await see_text(pilot, "● alive")
-        assert app.state.appearance.depth == "truecolor"
+        assert app.state.appearance.colour_depth == "truecolor"
         await pilot.press("colon", *letters("theme mono"), "enter")
-        await see(pilot, lambda: app.state.appearance.depth == "none")
+        await see(pilot, lambda: app.state.appearance.colour_depth == "none")
         styles = [s.style for s in app.query_one(FrameView).render_line(1)]
         assert all(style and style.color and style.color.is_default for style in styles)
         await pilot.press("colon", *letters("theme dark"), "enter")
-        await see(pilot, lambda: app.state.appearance.depth == "truecolor")
+        await see(pilot, lambda: app.state.appearance.colour_depth == "truecolor")
 
 
 async def test_key_immediately_after_a_command_is_a_shortcut() -> None:
@@ -176,5 +176,6 @@ async def test_line_feed_submits_a_line_like_enter() -> None:
         await see_screen(pilot, "matrix")
         await pilot.press("9", "slash", *letters("room"), "ctrl+j")
         await see(
-            pilot, lambda: not app.keys.inspector.typing and app.keys.inspector.seen.key == "room"
+            pilot,
+            lambda: not app.keys.inspector.is_prompt_open and app.keys.inspector.seen.key == "room",
         )

@@ -21,12 +21,12 @@ from tui.dashboard.feed import KEY_MARK
 from tui.dashboard.key_operations import READ_ONLY, KeyOperations, choose_node
 from tui.dashboard.options import DashboardOptions
 from tui.line_editor import LINE_MAX
-from tui.view.key_inspection import KeyCopy, KeyReading
+from tui.view.key_inspection import KeyCopy, KeyReadResult
 from tui.view.key_operation import (
     KeyOperation,
     KeyOutcome,
     describe_operation,
-    display_value,
+    format_stored_value,
     mark_label,
 )
 from tui.view.model import ClusterView
@@ -72,7 +72,7 @@ async def test_nothing_is_written_while_the_display_shows_the_past() -> None:
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
         await pilot.press("space")
-        app.keys.submit("put", "cat", "meow")
+        app.keys.submit_operation("put", "cat", "meow")
         assert (app.displayed_scene().notice, app.keys.operations.latest) == (SHOWING_PAST, None)
 
 
@@ -91,8 +91,8 @@ async def test_invalid_input_sends_nothing() -> None:
             app.on_paste(Paste(text + "x" * (LINE_MAX + 1)))
             await pilot.press("enter")
             assert app.displayed_scene().notice == TOO_LONG
-        app.keys.submit("put", "quiz/answer1", "x")
-        app.keys.submit("put", "a", "\x1b[2J")
+        app.keys.submit_operation("put", "quiz/answer1", "x")
+        app.keys.submit_operation("put", "a", "\x1b[2J")
         assert (app.keys.operations.latest, app.keys.followed_key) == (None, "")
     assert store.requests == []
 
@@ -120,9 +120,9 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
     async def copy_of(name: NodeId, _address: str, _key: str) -> KeyCopy:
         return KeyCopy(name, 1, CopyShown(name, True, {}, ()))
 
-    async def read(name: NodeId, _address: str, _key: str, r: int) -> KeyReading:
+    async def read(name: NodeId, _address: str, _key: str, r: int) -> KeyReadResult:
         quorums.append(r)
-        return KeyReading(name, r, 404, 1)
+        return KeyReadResult(name, r, 404, 1)
 
     monkeypatch.setattr(key_inspector, "read_replica", copy_of)
     monkeypatch.setattr(key_inspector, "_read", read)
@@ -137,7 +137,7 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
 
     inspector = key_inspector.KeyInspector(changed)
     inspector.show_key("cat")
-    inspector.follow(replace(scene_at(QUIET), writable=may_write), tab_open=True)
+    inspector.update_polling(replace(scene_at(QUIET), writable=may_write), tab_open=True)
     await round_ended.wait()
     await inspector.stop()
     assert inspector.seen.copies
@@ -178,7 +178,7 @@ async def test_browser_viewer_writes_only_with_the_token_to_a_writable_dashboard
     ours, theirs = socket.socketpair()
     for end in (ours, theirs):
         end.setblocking(False)
-    relay.admit(theirs, can_inject_faults=has_token)
+    relay.accept_viewer(theirs, can_inject_faults=has_token)
     if has_token:
         source, opened, allowed = (
             ViewerSource(ours, can_inject_faults=True),
@@ -211,7 +211,7 @@ async def test_server_side_check_rejects_oversized_input() -> None:
 
 
 def test_stored_values_are_shown_without_control_characters() -> None:
-    assert display_value("é\n\x1b".encode() + b"\xff") == r"é\n\x1b\xff"
+    assert format_stored_value("é\n\x1b".encode() + b"\xff") == r"é\n\x1b\xff"
 
 
 @pytest.mark.wording

@@ -8,7 +8,7 @@ import pytest
 
 from cluster.values.members import MemberState, NodeId
 from tests.bench.screens.cluster_facts import simulate
-from tui.dashboard.pacing import only_figures_changed
+from tui.dashboard.pacing import only_metrics_changed
 from tui.fold.fold import fold
 from tui.view.model import ClusterView
 
@@ -36,14 +36,14 @@ def is_seen_as(view: ClusterView, state: MemberState) -> bool:
 def test_end_of_a_stage_is_painted_promptly(steps: list[Step]) -> None:
     ending = [step for step in steps if finished_stages(step[0]) != finished_stages(step[1])]
     assert len(ending) >= 4
-    assert not any(only_figures_changed(*step) for step in ending)
+    assert not any(only_metrics_changed(*step) for step in ending)
 
 
 def test_countdown_of_a_suspicion_is_painted_promptly(steps: list[Step]) -> None:
     view = next(v for _, v in steps if v.incidents and v.incidents[0].stage("suspected").open)
-    assert not only_figures_changed(view, view)
+    assert not only_metrics_changed(view, view)
 
 
 def test_counters_during_an_outage_wait_for_the_routine_frame(steps: list[Step]) -> None:
     outage = [step for step in steps if is_seen_as(step[0], MemberState.DEAD)]
-    assert sum(only_figures_changed(*step) for step in outage) > 0.8 * len(outage) > 10
+    assert sum(only_metrics_changed(*step) for step in outage) > 0.8 * len(outage) > 10

@@ -156,7 +156,7 @@ async def test_every_screen_has_a_button_and_a_link() -> None:
             app.do(screen)
             frame = app.frame(app.displayed_scene(), 120, 36)
             assert any(isinstance(hit.target, Button) for hit in frame.hits), screen
-            assert frame.jumps(), screen
+            assert frame.link_regions(), screen
 
 
 async def test_help_overlay_blocks_clicks_on_the_screen_below() -> None:

@@ -16,8 +16,13 @@ from tests.tui.headless import (
 from tests.tui.story import DEAD, QUIET, SECOND, scene_at
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
-from tui.draw.themes import Appearance, AppearanceOptions, changed_appearance, initial_appearance
-from tui.glyphs import SETS, GlyphSet, ascii_only, spell_for_glyphs
+from tui.draw.themes import (
+    Appearance,
+    AppearanceOptions,
+    apply_appearance_options,
+    initial_appearance,
+)
+from tui.glyphs import SETS, GlyphSet, ascii_only, convert_for_glyph_set
 from tui.status.state.coverage import NodeState, StateName
 
 TERMINAL = {"TERM": "xterm-256color", "COLORTERM": "truecolor"}
@@ -63,12 +68,12 @@ def test_every_screen_converts_to_ascii_at_the_same_width() -> None:
 def test_user_text_is_converted_to_ascii() -> None:
     assert ascii_only("key жук – 5 × 3 …") == "key ??? - 5 x 3 ~"
     assert ascii_only("plain") == "plain"
-    assert [spell_for_glyphs(speed, "ascii") for speed in ("⅛×", "½×", "16×")] == [
+    assert [convert_for_glyph_set(speed, "ascii") for speed in ("⅛×", "½×", "16×")] == [
         "1/8x",
         "1/2x",
         "16x",
     ]
-    assert spell_for_glyphs("½×", "braille") == "½×"
+    assert convert_for_glyph_set("½×", "braille") == "½×"
     frame = paint("home", replace(scene_at(QUIET), glyphs="ascii", notice="at ⅛×"), 80, 24)
     assert frame.lines()[-1].startswith(" > at 1/8x")
 
@@ -98,18 +103,21 @@ def test_appearance_follows_the_terminal_and_environment() -> None:
         AppearanceOptions(), TERMINAL | {"TEXTUAL_ANIMATIONS": "none"}
     ) == Appearance("truecolor", motion=False)
     light = initial_appearance(AppearanceOptions(palette="light", motion=False), TERMINAL)
-    assert (light.depth, light.theme.palette, light.motion) == ("truecolor", "light", False)
-    assert changed_appearance(light, AppearanceOptions(glyphs="ascii")) == replace(
+    assert (light.colour_depth, light.theme.palette, light.motion) == ("truecolor", "light", False)
+    assert apply_appearance_options(light, AppearanceOptions(glyphs="ascii")) == replace(
         light, glyphs="ascii"
     )
 
 
 def test_no_color_variable_and_mono_palette_disable_colour() -> None:
     none = initial_appearance(AppearanceOptions(palette="light"), TERMINAL | {"NO_COLOR": "1"})
-    assert none.depth == none.theme.depth == "none"
+    assert none.colour_depth == none.theme.depth == "none"
     mono = initial_appearance(AppearanceOptions(palette="mono"), TERMINAL)
-    assert mono.depth == mono.theme.depth == "none"
-    assert changed_appearance(mono, AppearanceOptions(palette="dark")).depth == "truecolor"
+    assert mono.colour_depth == mono.theme.depth == "none"
+    assert (
+        apply_appearance_options(mono, AppearanceOptions(palette="dark")).colour_depth
+        == "truecolor"
+    )
 
 
 # --- reduced motion -------------------------------------------------------------------------------
@@ -123,7 +131,7 @@ def test_reduced_motion_updates_once_per_second() -> None:
         has_new_facts=True, large=True
     )
     assert usual.frame_interval_us(has_new_facts=False, large=False) < SECOND
-    figures = usual.frame_interval_us(has_new_facts=True, large=False, figures=True)
+    figures = usual.frame_interval_us(has_new_facts=True, large=False, only_metrics_changed=True)
     assert (
         usual.frame_interval_us(has_new_facts=True, large=False)
         < figures

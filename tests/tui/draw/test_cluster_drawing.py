@@ -6,16 +6,16 @@ from itertools import combinations
 
 import pytest
 
-from tui.draw.cluster_drawing import Arrow, Drawing, Pin, draw_cluster
+from tui.draw.cluster_drawing import Arrow, ClusterDiagram, RingMarker, draw_cluster
 from tui.draw.frame import ink_at
-from tui.draw.node_box import NodeBox, Tag
+from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import overlaps
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, Band, draw_band
+from tui.draw.ring_band import Arc, RingGeometry, draw_ring
 
 SIZES = [(36, 15), (56, 25), (92, 44)]
 ARCS = (Arc("band"),) * 64
-TAG = Tag("+", ("t",), "warn")
+TAG = NodeBadge("+", ("t",), "warn")
 
 
 def nodes(count: int, first: int = 1) -> tuple[NodeBox, ...]:
@@ -26,7 +26,7 @@ def nodes(count: int, first: int = 1) -> tuple[NodeBox, ...]:
     )
 
 
-def named_boxes(drawing: Drawing, size: tuple[int, int]) -> dict[str, Box]:
+def named_boxes(drawing: ClusterDiagram, size: tuple[int, int]) -> dict[str, Box]:
     """Return the boxes of the named nodes, after checking that each is intact and separate."""
     frame = draw_cluster(drawing, *size)
     boxes = {str(h.target): Box(h.x, h.y, h.width, h.height) for h in frame.hits if h.width > 1}
@@ -43,8 +43,10 @@ def test_key_is_on_the_band_and_covers_no_node(size: tuple[int, int], count: int
     members = (nodes(count),)
     for partition in range(count % 3, 64, 3):
         turn = (partition + 0.5) / 64
-        drawing = Drawing(members, ARCS, pin=Pin(turn, ("a-long-key", "…key"), "partition"))
-        frame, (x, y) = draw_cluster(drawing, *size), Band(*size).cell_at(turn)
+        drawing = ClusterDiagram(
+            members, ARCS, pin=RingMarker(turn, ("a-long-key", "…key"), "partition")
+        )
+        frame, (x, y) = draw_cluster(drawing, *size), RingGeometry(*size).cell_at(turn)
         boxes = named_boxes(drawing, size)
         assert len(boxes) == count or count == 100
         assert frame.chars[y][x] == "◆"
@@ -55,7 +57,7 @@ def test_key_is_on_the_band_and_covers_no_node(size: tuple[int, int], count: int
 @pytest.mark.parametrize("size", [(36, 11), *SIZES])
 @pytest.mark.parametrize(("left", "right"), [(2, 3), (1, 4), (3, 3)])
 def test_wall_separates_the_sides(size: tuple[int, int], left: int, right: int) -> None:
-    drawing = Drawing((nodes(left), nodes(right, left + 1)), ARCS)
+    drawing = ClusterDiagram((nodes(left), nodes(right, left + 1)), ARCS)
     boxes, wall = list(named_boxes(drawing, size).items()), size[0] // 2
     assert [box.right <= wall for _, box in boxes] == [True] * left + [False] * right
     assert all(box.x > wall for _, box in boxes[left:])
@@ -66,7 +68,7 @@ def test_wall_separates_the_sides(size: tuple[int, int], left: int, right: int) 
 def test_every_arrow_has_a_head_and_a_label(size: tuple[int, int]) -> None:
     ends = [("m2", "m4"), ("m4", "m5"), ("m4", "m1"), ("m1", "m2")]
     arrows = tuple(Arrow(a, b, f"say{index}", "accent") for index, (a, b) in enumerate(ends))
-    drawing = Drawing((nodes(5),), ARCS, arrows=arrows)
+    drawing = ClusterDiagram((nodes(5),), ARCS, arrows=arrows)
     text = "\n".join(draw_cluster(drawing, *size).lines())
     assert len(named_boxes(drawing, size)) == 5
     assert sum(text.count(head) for head in "▶◢▼◣◀◤▲◥") == 4
@@ -75,7 +77,9 @@ def test_every_arrow_has_a_head_and_a_label(size: tuple[int, int]) -> None:
 
 def test_lost_message_ends_before_the_wall() -> None:
     sides = (nodes(1), nodes(1, 2))
-    frame = draw_cluster(Drawing(sides, ARCS, arrows=(Arrow("m1", "m2", "", "bad", True),)), 56, 25)
+    frame = draw_cluster(
+        ClusterDiagram(sides, ARCS, arrows=(Arrow("m1", "m2", "", "bad", True),)), 56, 25
+    )
     (column,) = [line.index("✕") for line in frame.lines() if "✕" in line]
     assert column < 28
 
@@ -83,5 +87,5 @@ def test_lost_message_ends_before_the_wall() -> None:
 def test_small_band_shows_every_single_unhealthy_partition() -> None:
     for partition in range(256):
         arcs = tuple(Arc("bad", "full", 2) if p == partition else Arc("band") for p in range(256))
-        frame = draw_band(Band(36, 11), arcs, "braille")
+        frame = draw_ring(RingGeometry(36, 11), arcs, "braille")
         assert "bad" in {ink_at(ink).fg for ink in set().union(*frame.inks)}

@@ -17,7 +17,7 @@ from cluster.runtime import clock
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.base import PollingAdapter
-from tui.engines.errors import PollError, SystemTerms
+from tui.engines.errors import PollError, SystemWording
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 
@@ -80,7 +80,7 @@ class Cluster(PollingAdapter[Reply]):
     """An adapter together with the cluster that it polls. Node n0 is at the address n0:1."""
 
     info = EngineInfo("Toy", 0, ())
-    terms = SystemTerms("toy node", "toy")
+    terms = SystemWording("toy node", "toy")
 
     def __init__(self, size: int, *listed: str, **schedule: Any) -> None:
         self.schedule = Schedule(**schedule)
@@ -158,7 +158,7 @@ async def test_nodes_keep_their_turns_after_a_poll_of_all_nodes() -> None:
     cluster = Cluster(8, refresh_s=2.0)
     await cluster.run(3)
     turns = [set(poll.rows) for poll in await cluster.run(2)]
-    cluster.poller.include_all()
+    cluster.poller.poll_all_primaries_next()
     everyone, *later = await cluster.run(2)
     assert len(everyone.rows) == 8
     assert [set(poll.rows) for poll in later] == turns[1:]

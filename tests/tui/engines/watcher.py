@@ -12,7 +12,7 @@ from cluster.facts import Fact
 from cluster.values.members import MemberState, NodeId
 from tui.cli.text.status_report import status
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignSource
+from tui.sources.polled import ExternalClusterSource
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
@@ -26,7 +26,7 @@ def now() -> int:
 class Watcher:
     """A view of a cluster that is updated on demand."""
 
-    def __init__(self, source: ForeignSource) -> None:
+    def __init__(self, source: ExternalClusterSource) -> None:
         self.source = source
         self.view = ClusterView()
         self.facts: list[Fact] = []
@@ -74,7 +74,7 @@ class Watcher:
 
 @asynccontextmanager
 async def watching(address: str) -> AsyncGenerator[Watcher]:
-    source = ForeignSource(address)
+    source = ExternalClusterSource(address)
     source.start()
     try:
         yield Watcher(source)

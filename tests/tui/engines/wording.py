@@ -17,7 +17,7 @@ def _messages(seen: Observation) -> str:
         return f"error:   {seen.failure.detail}\n"
     lines = [f"verdict: {seen.status.verdict}"]
     if seen.view.findings:
-        lines.append(f"narrow:  {verdict(seen.view, seen.poll.at).within(78)}")
+        lines.append(f"narrow:  {verdict(seen.view, seen.poll.at).text_for_width(78)}")
     for finding in seen.view.findings:
         lines.append(f"finding: {describe(finding)}")
         if finding.outlook:

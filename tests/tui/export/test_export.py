@@ -18,7 +18,13 @@ import pytest
 import masterless
 from tests.chromium import NEEDS_CHROMIUM, chromium
 from tui.draw.svg import QUARTERS
-from tui.export.files import ExportOptions, export, frames, omission_notes, render_animated_svg
+from tui.export.files import (
+    ExportOptions,
+    export_timeline,
+    frames,
+    partial_export_notes,
+    render_animated_svg,
+)
 from tui.recording.reader import Recording
 
 ROOT = Path(__file__).parents[3]
@@ -57,7 +63,7 @@ def test_failed_export_keeps_the_existing_file(
     with Recording(RECORDING) as recording, monkeypatch.context() as patched:
         patched.setattr(Path, "write_text", full)
         with pytest.raises(type(why)):
-            export(recording, file, ExportOptions(at_us=300_000))
+            export_timeline(recording, file, ExportOptions(at_us=300_000))
     assert file.read_text() == "an older picture"
     assert [path.name for path in tmp_path.iterdir()] == ["kept.svg"]
 
@@ -175,9 +181,9 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
 ) -> None:
     options = ExportOptions(at_us=100_000, lasting_us=60_000_000)
     with Recording(RECORDING) as recording:
-        assert not omission_notes(recording, options)
+        assert not partial_export_notes(recording, options)
         monkeypatch.setattr("tui.export.files.EXPORT_FRAMES_MAX", 5)
-        notes = omission_notes(recording, options)
+        notes = partial_export_notes(recording, options)
     assert all("1.1 s" in note and "--at" in note for note in notes)
     assert len(notes[-1]) <= 78
 

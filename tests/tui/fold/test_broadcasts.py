@@ -67,7 +67,7 @@ def test_broadcast_path_lists_links_in_hop_order() -> None:
         (N2, N3, 2, False),
         (N2, N4, 2, True),
     ]
-    assert (found.network_messages, found.deliveries) == (3, 240)
+    assert (found.network_message_count, found.delivery_count) == (3, 240)
 
 
 def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
@@ -75,7 +75,7 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
     telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
     view = telling.view()
-    assert [(b.network_messages, b.deliveries) for b in view.broadcasts["show"]] == [
+    assert [(b.network_message_count, b.delivery_count) for b in view.broadcasts["show"]] == [
         (180, 240),
         (60, 120),
     ]

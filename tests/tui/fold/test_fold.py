@@ -44,7 +44,7 @@ from tests.tui.story import (
 )
 from tests.world import World
 from tui.fold.fold import fold
-from tui.status.text.event_log import belief_text
+from tui.status.text.event_log import member_status_text
 from tui.view.model import EVENTS_MAX, LAB, MESSAGES_MAX, OBSERVER, SAMPLES_US, ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -306,8 +306,8 @@ def test_history_counts_partitions_by_serving_replicas() -> None:
 
 def test_disagreement_ends_when_the_last_node_learns_of_the_change() -> None:
     news = {d.text: d.ended - d.began for d in view_at(END).disagreements}
-    assert news[belief_text(N4, MemberState.SUSPECT)] == 151_000
-    assert news[belief_text(N4, MemberState.DEAD)] == 122_000
+    assert news[member_status_text(N4, MemberState.SUSPECT)] == 151_000
+    assert news[member_status_text(N4, MemberState.DEAD)] == 122_000
 
 
 @pytest.mark.wording

@@ -46,7 +46,7 @@ from tests.tui.rooms_story import (
     view_at,
 )
 from tui.fold.fold import fold
-from tui.status.text.event_log import burst_phrase, recovery_phrase
+from tui.status.text.event_log import describe_room_burst, describe_room_recovery
 from tui.view.model import EVENTS_MAX, LAB, ClusterView
 from tui.view.rooms import FLIGHTS_MAX, TRAIL_MAX
 
@@ -231,7 +231,7 @@ def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -
 def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
     view = view_at(HOME_AGAIN, thousand)
     (recovery,) = view.rooms.recoveries
-    assert [line.text for line in view.events].count(recovery_phrase(recovery).text) == 1
+    assert [line.text for line in view.events].count(describe_room_recovery(recovery).text) == 1
     assert recovery.rooms > 200
     assert len(view.events) < recovery.rooms / 2, "rooms have no line of their own"
 
@@ -303,7 +303,7 @@ def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
     lines = [line.text for line in view.events if line.node == N1]
     crashes = view.rooms.bursts[N1, "crashed"]
     assert crashes.count == 4
-    assert lines.count(burst_phrase(crashes).text) == 1
+    assert lines.count(describe_room_burst(crashes).text) == 1
     assert (N1, "escalated") in view.rooms.bursts
     (failed,) = view.rooms.irregular
     assert where(view, failed) == {N1: "failed"}

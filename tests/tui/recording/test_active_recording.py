@@ -8,9 +8,9 @@ import pytest
 
 from tests.tui.recording.recorded_story import is_left_alone_by_repair
 from tests.tui.story import story
-from tui.app import STILL_RECORDING, replay_greeting
+from tui.app import STILL_RECORDING, replay_start_notice
 from tui.recording.reader import NotARecordingError, Recording
-from tui.recording.repair import repair
+from tui.recording.repair import repair_recording
 from tui.recording.writer import Recorder
 
 FACTS = list(story())[:3_000]
@@ -33,10 +33,10 @@ def test_active_recording_is_readable_and_cannot_be_repaired(path: Path) -> None
         before = path.read_bytes()
         with Recording(path) as timeline:
             assert timeline.count > 0, "what is there is shown"
-            assert replay_greeting(timeline) == STILL_RECORDING
-            assert "--repair" not in replay_greeting(timeline)
+            assert replay_start_notice(timeline) == STILL_RECORDING
+            assert "--repair" not in replay_start_notice(timeline)
         with pytest.raises(NotARecordingError, match=path.name) as caught:
-            repair(path)
+            repair_recording(path)
         assert caught.value.kind == "being-written"
         assert path.read_bytes() == before
         assert list(path.parent.iterdir()) == [path]
@@ -55,11 +55,11 @@ def test_partial_record_in_an_active_recording_is_not_damage(path: Path) -> None
         path.write_bytes(whole[:-7])
         with Recording(path) as timeline:
             assert timeline.count > 0
-            assert replay_greeting(timeline) == STILL_RECORDING
+            assert replay_start_notice(timeline) == STILL_RECORDING
         path.write_bytes(whole)
     path.write_bytes(path.read_bytes()[:-90])
     with Recording(path) as timeline:
-        assert replay_greeting(timeline) == timeline.error != "", (
+        assert replay_start_notice(timeline) == timeline.error != "", (
             "nobody writes the rest of this one"
         )
 
@@ -68,7 +68,7 @@ def test_truncated_recording_suggests_repair(path: Path) -> None:
     recorder = begun(path)
     recorder.close()
     with Recording(path) as timeline:
-        assert "--repair" in replay_greeting(timeline)
+        assert "--repair" in replay_start_notice(timeline)
     assert not is_left_alone_by_repair(path)
 
 

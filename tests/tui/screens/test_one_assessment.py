@@ -13,11 +13,11 @@ from tests.tui.observed_cluster import D, ObservedCluster
 from tests.tui.story import DEAD, KILLED, QUIET, SECOND, scene_at, split_story
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS, paint_screen
-from tui.status.health.checks import lost_disks, nodes_with_failing_api, run_checks
-from tui.status.health.findings import assess
+from tui.status.health.checks import lost_disks, nodes_with_failing_api, run_health_checks
+from tui.status.health.findings import assess_health
 from tui.status.health.secrets import find_secret_mismatch
 
-CHECKS = (run_checks, lost_disks, nodes_with_failing_api, find_secret_mismatch)
+CHECKS = (run_health_checks, lost_disks, nodes_with_failing_api, find_secret_mismatch)
 
 
 def scene_of(situation: str) -> Scene:
@@ -46,7 +46,7 @@ def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
     previous = sys.gettrace()
     sys.settrace(count)
     try:
-        assess(scene.view, scene.now)
+        assess_health(scene.view, scene.now)
         assert calls["run_checks"] == 1
         calls.clear()
         for screen in PAINTERS:

@@ -261,10 +261,10 @@ def test_loopback_address_of_a_remote_node_is_not_probed() -> None:
     def told(gossip: str, window: str) -> Claim:
         return Claim(N1, 7, 0, MemberState.ALIVE, Address(gossip), Address(window))
 
-    assert live.is_reachable(told("127.0.0.1:1", "127.0.0.1:2"))
-    assert live.is_reachable(told("10.0.0.1:1", "10.0.0.1:2"))
-    assert not live.is_reachable(told("10.0.0.1:1", "127.0.0.1:2"))
-    assert not live.is_reachable(told("10.0.0.1:1", ""))
+    assert live.has_usable_http_address(told("127.0.0.1:1", "127.0.0.1:2"))
+    assert live.has_usable_http_address(told("10.0.0.1:1", "10.0.0.1:2"))
+    assert not live.has_usable_http_address(told("10.0.0.1:1", "127.0.0.1:2"))
+    assert not live.has_usable_http_address(told("10.0.0.1:1", ""))
     assert live.is_forwarded("127.0.0.1:9000", "127.0.0.1:7400"), "by ssh -L, say"
     assert not live.is_forwarded("n1.example:7400", "10.0.0.1:7400")
 

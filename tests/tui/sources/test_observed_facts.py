@@ -30,9 +30,9 @@ from tests.tui.observed_cluster import (
 from tui.engines.poll import Poll
 from tui.sources.observed_facts import NAMES_MAX, RINGS_MAX
 from tui.sources.recovery_tracker import RESTART_WAIT_US, RecoveryTracker
-from tui.status.state.observed import availability, place_key, process_list
-from tui.view.pack import pack, unpack
-from tui.view.ring_ranges import below, build_layout, differing_fraction, shares
+from tui.status.state.observed import list_named_processes, place_key, ring_availability
+from tui.view.pack import pack, unpack_facts
+from tui.view.ring_ranges import below, build_layout, differing_fraction, ownership_fractions
 
 
 @pytest.fixture
@@ -55,13 +55,13 @@ def test_facts_survive_a_recording(cluster: ObservedCluster) -> None:
     cluster.down = {D}
     cluster.poll(3)
     facts = cluster.facts
-    assert unpack(pack(facts, [fact.at for fact in facts])).facts == facts
+    assert unpack_facts(pack(facts, [fact.at for fact in facts])).facts == facts
 
 
 def test_shares_and_quorums_are_exact_for_unequal_ranges() -> None:
     template = replace(TEMPLATE, lowest=-50, highest=49)
     layout = build_layout(template, {-40: [A], -39: [B], 30: [C]}, members=[D])
-    assert shares(layout) == {A: 0.3, B: 0.01, C: 0.69, D: 0.0}
+    assert ownership_fractions(layout) == {A: 0.3, B: 0.01, C: 0.69, D: 0.0}
     assert below(layout, {B}, 1) == (1, 0.01)
     assert differing_fraction(layout, build_layout(template, {-39: [A], 30: [C]})) == 0.01
 
@@ -99,9 +99,9 @@ def test_an_inconsistent_ring_loses_its_ranges(cluster: ObservedCluster) -> None
 
 def test_an_owner_that_is_not_a_member_counts_as_down(cluster: ObservedCluster) -> None:
     removed, shards = NodeId("removed@host"), [NodeId("s1"), NodeId("s2")]
-    state = availability(cluster.view, cluster.at, even_layout([A, removed], copies=1))
+    state = ring_availability(cluster.view, cluster.at, even_layout([A, removed], copies=1))
     assert (state.down, state.unserved) == ({removed}, (4, 0.5))
-    assert not availability(cluster.view, cluster.at, even_layout(shards, copies=1)).down
+    assert not ring_availability(cluster.view, cluster.at, even_layout(shards, copies=1)).down
 
 
 def test_groups_that_differ_come_first(cluster: ObservedCluster) -> None:
@@ -125,7 +125,7 @@ def test_duplicates_are_kept_when_the_names_are_limited(cluster: ObservedCluster
     cluster.poll()
     observed = cluster.view.observed
     assert (len(observed.processes), observed.process_total) == (NAMES_MAX, NAMES_MAX + 2)
-    assert process_list(cluster.view, cluster.at).duplicates == {("~last", "clock")}
+    assert list_named_processes(cluster.view, cluster.at).duplicates == {("~last", "clock")}
 
 
 def test_restarts_are_timed_from_the_last_response(cluster: ObservedCluster) -> None:
@@ -141,7 +141,7 @@ def test_restarts_are_timed_from_the_last_response(cluster: ObservedCluster) -> 
     assert stages(cluster) == {"Restart": ("done", 3, 3)}
     assert recovery.stages[0].ended_at - began == 3 * STEP_US
     assert recovery.destinations == ((B, 3),)
-    assert not process_list(cluster.view, cluster.at).duplicates
+    assert not list_named_processes(cluster.view, cluster.at).duplicates
 
 
 def test_no_restart_is_promised_without_a_supervisor(cluster: ObservedCluster) -> None:

@@ -10,13 +10,21 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from cluster.facts import KIND_MAX, Fact, KindUnknown, NodeStopped, Payload, read_fact, read_facts
+from cluster.facts import (
+    KIND_MAX,
+    Fact,
+    KindUnknown,
+    NodeStopped,
+    Payload,
+    decode_fact,
+    decode_facts,
+)
 from cluster.values.members import NodeId
 from tests.tui.every_fact import EVERY
 from tests.tui.story import QUIET, scene_at, view_at
 from tui.fold.fold import fold
 from tui.screens.events.screen import paint
-from tui.view.pack import pack, unpack
+from tui.view.pack import pack, unpack_facts
 
 N1 = NodeId("n1")
 
@@ -35,7 +43,7 @@ def newer(payload: object) -> bytes:
 
 
 def test_unknown_kind_keeps_its_position_among_known_facts() -> None:
-    read = read_facts(newer(["moon.phase", 4, {"waxing": True}]))
+    read = decode_facts(newer(["moon.phase", 4, {"waxing": True}]))
     assert [each.payload for each in read] == [
         NodeStopped("told to"),
         KindUnknown("moon.phase"),
@@ -46,29 +54,29 @@ def test_unknown_kind_keeps_its_position_among_known_facts() -> None:
 
 @pytest.mark.parametrize("payload", [[], [7], ["\x1b[2J", 1], {}, {"type": "x"}, 3, None, "text"])
 def test_malformed_payload_is_an_unnamed_unknown_kind(payload: object) -> None:
-    assert read_facts(newer(payload))[1].payload == KindUnknown("")
+    assert decode_facts(newer(payload))[1].payload == KindUnknown("")
 
 
 def test_known_kind_with_incompatible_fields_is_unknown() -> None:
-    assert read_facts(newer(["msg.send", "seven"]))[1].payload == KindUnknown("msg.send")
-    long = read_facts(newer(["k" * 500]))[1].payload
+    assert decode_facts(newer(["msg.send", "seven"]))[1].payload == KindUnknown("msg.send")
+    long = decode_facts(newer(["k" * 500]))[1].payload
     assert long == KindUnknown("k" * KIND_MAX)
 
 
 def test_invalid_bytes_raise_an_error() -> None:
     for junk in (b"", b"\xc1", msgspec.msgpack.encode({"a": 1}), msgspec.msgpack.encode([[1, 2]])):
         with pytest.raises(msgspec.MsgspecError):
-            read_facts(junk)
+            decode_facts(junk)
 
 
 @given(st.lists(st.sampled_from(EVERY), max_size=6))
 def test_known_facts_round_trip(payloads: list[Payload]) -> None:
     facts = [fact(payload) for payload in payloads]
-    assert read_facts(msgspec.msgpack.encode(facts)) == facts
+    assert decode_facts(msgspec.msgpack.encode(facts)) == facts
 
 
 def test_unknown_kind_is_logged_as_muted_and_not_counted_as_lost() -> None:
-    strange = read_facts(newer(["moon.phase", 4]))[1]
+    strange = decode_facts(newer(["moon.phase", 4]))[1]
     view = fold(view_at(QUIET), [strange])
     assert view.lost == 0
     assert view.events[-1].tone == "muted"
@@ -77,13 +85,13 @@ def test_unknown_kind_is_logged_as_muted_and_not_counted_as_lost() -> None:
 
 @pytest.mark.wording
 def test_log_line_for_a_fact_of_an_unknown_kind() -> None:
-    view = fold(view_at(QUIET), [read_facts(newer(["moon.phase", 4]))[1]])
+    view = fold(view_at(QUIET), [decode_facts(newer(["moon.phase", 4]))[1]])
     text = "\n".join(paint(replace(scene_at(QUIET), view=view, now=QUIET + 2), 80, 24).lines())
     assert "reported a fact of kind moon.phase" in text
 
 
 def test_flood_of_unknown_facts_is_one_log_line() -> None:
-    base = read_facts(newer(["moon.phase", 4]))[1]
+    base = decode_facts(newer(["moon.phase", 4]))[1]
     flood = [replace(base, seq=base.seq + n) for n in range(50)]
     lines = [line for line in fold(view_at(QUIET), flood).events if line.tone == "muted"]
     assert len(lines) == 1
@@ -94,13 +102,13 @@ def test_unknown_kind_keeps_its_position_in_a_recording() -> None:
         share: int
 
     strange = fact(cast("Payload", MoonPhase(4)))
-    span = unpack(pack([strange, fact(NodeStopped("y"))], [QUIET, QUIET]))
+    span = unpack_facts(pack([strange, fact(NodeStopped("y"))], [QUIET, QUIET]))
     assert [each.payload for each in span.facts] == [KindUnknown("moon.phase"), NodeStopped("y")]
     assert span.unsupported == 1
 
 
 def test_single_unknown_fact_decodes_like_a_batch() -> None:
     one = msgspec.msgpack.encode(msgspec.msgpack.decode(newer(["moon.phase", 3]))[1])
-    assert read_fact(one) == read_facts(newer(["moon.phase", 3]))[1]
+    assert decode_fact(one) == decode_facts(newer(["moon.phase", 3]))[1]
     with pytest.raises(msgspec.MsgspecError):
-        read_fact(b"\x00not a fact")
+        decode_fact(b"\x00not a fact")

@@ -11,8 +11,8 @@ import pytest
 
 from tests.tui.status.scenarios import SCENARIOS
 from tui.scene import Scene
-from tui.screens.panels.forecast import forecasts
-from tui.status.details.next_steps import reason_text
+from tui.screens.panels.forecast import upcoming_events
+from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict
 
@@ -27,8 +27,8 @@ def render(name: str) -> str:
         ("verdict", line.text),
         ("rest", line.rest),
         ("short", line.short),
-        *(("reason", reason_text(view, alarm)) for alarm in alarms(view, now)),
-        *(("next", due.text) for due in forecasts(Scene(view, now))),
+        *(("reason", full_finding_text(view, alarm)) for alarm in alarms(view, now)),
+        *(("next", due.text) for due in upcoming_events(Scene(view, now))),
     ]
     return "\n".join([name, *(f"  {label:8}{text}" for label, text in rows if text)])
 

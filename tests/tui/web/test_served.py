@@ -13,7 +13,7 @@ import pytest
 from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
 from tests.tui.web.served_dashboard import Pages, served, viewer
-from tui.web.dashboard_page import DashboardPage, ServeError, SiteProcess
+from tui.web.dashboard_page import DashboardPage, ServeError, WebServerProcess
 from tui.web.options import TOKEN_REQUIRED_NOTICE, SiteOptions
 from tui.web.server import VIEWERS_MAX
 
@@ -34,10 +34,12 @@ REFUSED = ('["act", "kill", "n1"]', '["quit"]', "{", '["stdin", "' + "k" * 5_000
 @asynccontextmanager
 async def page(
     host: str = "127.0.0.1", token: str = ""
-) -> AsyncGenerator[tuple[Pages, SiteProcess]]:
+) -> AsyncGenerator[tuple[Pages, WebServerProcess]]:
     """Yield a web server whose viewers receive no facts."""
     ends: list[socket.socket] = []
-    server = SiteProcess(SiteOptions(0, host, "demo", token), lambda end, _acts: ends.append(end))
+    server = WebServerProcess(
+        SiteOptions(0, host, "demo", token), lambda end, _acts: ends.append(end)
+    )
     await server.start()
     port = server.address.rsplit(":", 1)[1]
     try:
@@ -118,7 +120,7 @@ async def test_wrong_token_is_rejected() -> None:
 async def test_port_in_use_raises_an_error_with_the_address() -> None:
     async with page() as (pages, _):
         port = int(pages.origin.rsplit(":", 1)[1])
-        second = SiteProcess(SiteOptions(port), lambda end, _acts: end.close())
+        second = WebServerProcess(SiteOptions(port), lambda end, _acts: end.close())
         with pytest.raises(ServeError, match=f"127.0.0.1:{port}"):
             await second.start()
 

@@ -14,8 +14,8 @@ import sys
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.experiments import PAIR_NAMES
-from tui.cli.argument_types import seconds, writable_file
-from tui.cli.commands.sim import jobs
+from tui.cli.argument_types import parse_seconds, writable_file
+from tui.cli.commands.sim import parse_worker_count
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.interrupts import interrupt_on_termination
 from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES
@@ -67,17 +67,17 @@ def add(commands: Commands) -> None:
         metavar="NAME",
         help=f"Architectures to compare: {', '.join(ARCHITECTURES)} (default: all)",
     )
-    add("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    add("--seed", type=parse_seed, default=SEED, metavar="SEED", help=_SEED_HELP)
     add(
         "--for",
-        type=seconds,
+        type=parse_seconds,
         dest="lasting",
         metavar="SECONDS",
         help="Duration of the client workload in seconds, at least 14 (default: 18, or 32 for the churn schedule)",
     )
     add(
         "--jobs",
-        type=jobs,
+        type=parse_worker_count,
         default=JOBS,
         metavar="N",
         help=f"Number of simulations to run in parallel (default: {JOBS})",
@@ -88,13 +88,13 @@ def add(commands: Commands) -> None:
         help="Use real node processes instead of the simulator, and run the schedules one at a time",
     )
     add("--json", action="store_true", help=JSON_HELP)
-    _add_export(command)
+    _add_export_options(command)
 
 
-def _add_export(command: Parser) -> None:
+def _add_export_options(command: Parser) -> None:
     command.add_argument(
         "--export",
-        type=_export_file,
+        type=_parse_export_path,
         metavar="FILE",
         help="Also save the results as an image (.svg) or a web page (.html)",
     )
@@ -106,7 +106,7 @@ def _add_export(command: Parser) -> None:
     )
 
 
-def _export_file(text: str) -> str:
+def _parse_export_path(text: str) -> str:
     if not text.lower().endswith((".svg", ".html")):
         raise argparse.ArgumentTypeError(
             f"unsupported file type {text!r}: the file name must end in .svg or .html"
@@ -123,7 +123,7 @@ def compare(args: argparse.Namespace) -> int:
     _check_theme_option(args)
     schedules: tuple[ScheduleName, ...] = (args.faults,) if args.faults else SCHEDULES
     names: list[ArchitectureName] = [a for a in ARCHITECTURES if a in args.architecture]
-    request = _ComparisonRequest(schedules, names, args.seed, _lasting_us(args))
+    request = _ComparisonRequest(schedules, names, args.seed, _duration_us(args))
     output = _ComparisonOutput(ProgressBar("s" if args.real else "worlds"), json=args.json)
     try:
         if args.real:
@@ -163,12 +163,12 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
 async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutput) -> int:
     from contextlib import aclosing
 
-    from cluster.experiments.compare.real import compare_real
+    from cluster.experiments.compare.real import compare_on_real_processes
     from cluster.lab.lab_facts import LabError
 
     interrupt_on_termination()
     schedules, names, seed, lasting_us = request
-    rows = compare_real(schedules, seed, names, output.bar.show, lasting_us)
+    rows = compare_on_real_processes(schedules, seed, names, output.bar.show, lasting_us)
     try:
         async with aclosing(rows):
             async for comparison in rows:
@@ -201,16 +201,16 @@ class _ComparisonOutput:
 
     def end(self) -> int:
         """Print the legend or the JSON document, report any violations and return the exit status."""
-        from tui.cli.text.compare import document, legend
+        from tui.cli.text.compare import comparisons_json, legend
 
-        report = document(self.found)
+        report = comparisons_json(self.found)
         show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
         for message in report["broken"]:
             warn(f"guarantee violated: {message}")
         return EXIT_OK if report["fine"] else EXIT_FAILURE
 
 
-def _lasting_us(args: argparse.Namespace) -> int:
+def _duration_us(args: argparse.Namespace) -> int:
     """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
     fault schedule's default duration.
     """
@@ -231,7 +231,7 @@ The exit status is 1 if the measurements do not confirm an expected result.
 """
 
 
-def add_pair(commands: Commands) -> None:
+def add_pair_command(commands: Commands) -> None:
     command = commands.add(
         "pair", pair, "Run an experiment that compares a design mistake with its fix"
     )
@@ -244,23 +244,23 @@ def add_pair(commands: Commands) -> None:
         metavar="NAME",
         help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
     )
-    command.add_argument("--seed", type=seed, default=SEED, metavar="SEED", help=_SEED_HELP)
+    command.add_argument("--seed", type=parse_seed, default=SEED, metavar="SEED", help=_SEED_HELP)
     command.add_argument("--json", action="store_true", help=JSON_HELP)
-    _add_export(command)
+    _add_export_options(command)
 
 
-def seed(text: str) -> int:
+def parse_seed(text: str) -> int:
     if not (text.isascii() and text.isdigit() and len(text) <= 12):
         raise argparse.ArgumentTypeError(f"invalid seed {text!r}: must be a non-negative integer")
     return int(text)
 
 
 def pair(args: argparse.Namespace) -> int:
-    from cluster.experiments.pairs.model import PAIRS, play
+    from cluster.experiments.pairs.model import PAIRS, run_experiment
     from cluster.sim.cluster import NotReachedError
     from cluster.sim.workers import reduce_gc_frequency
     from tui.cli.commands.sim_check import TrialOutput
-    from tui.cli.text.compare import pair_document, pair_list_text, pair_text
+    from tui.cli.text.compare import experiments_json, format_experiment, pair_list_text
 
     _check_theme_option(args)
     if args.name is None and args.export is not None:
@@ -274,16 +274,18 @@ def pair(args: argparse.Namespace) -> int:
     records: list[PairRecord] = []
     for name in PAIR_NAMES if args.name == ALL_PAIRS else (args.name,):
         try:
-            record = play(name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}"))
+            record = run_experiment(
+                name, args.seed, lambda line, n=name: output.progress(f"{n}: {line}")
+            )
         except NotReachedError as error:
             message = f"experiment {name} failed to run with seed {args.seed}: {error}"
             raise CommandError(message, EXIT_FAILURE) from error
         if not args.json:
-            output.print_lines(*([""] if records else []), *pair_text(record))
+            output.print_lines(*([""] if records else []), *format_experiment(record))
         records.append(record)
     if args.export is not None:
-        from tui.cli.commands.picture_export import export_pairs
+        from tui.cli.commands.picture_export import export_design_experiments
 
-        export_pairs(records, args)
-    output.document(pair_document(records))
+        export_design_experiments(records, args)
+    output.print_json(experiments_json(records))
     return EXIT_OK if all(record.passed for record in records) else EXIT_FAILURE

@@ -8,12 +8,12 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import seconds, writable_file
+from tui.cli.argument_types import parse_seconds, writable_file
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
 from tui.cli.parser import Parser
-from tui.names import SCREEN_TITLES, screen_named
+from tui.names import SCREEN_TITLES, screen_name_from_title
 
 if TYPE_CHECKING:
     from tui.recording.reader import Recording
@@ -27,7 +27,7 @@ the recovery.
 """
 
 
-def add_export(parser: Parser) -> None:
+def add_export_options(parser: Parser) -> None:
     add = parser.add_argument_group("export options").add_argument
     add(
         "--export",
@@ -42,7 +42,7 @@ def add_export(parser: Parser) -> None:
     )
     add(
         "--for",
-        type=seconds,
+        type=parse_seconds,
         dest="lasting",
         metavar="SECONDS",
         help=f"Length of the exported animation, in seconds. By default, a single frame is exported. For an .html file without --at, the default is {HTML_DURATION_S} seconds.",
@@ -50,7 +50,7 @@ def add_export(parser: Parser) -> None:
     titles = ", ".join(SCREEN_TITLES[screen].lower() for screen in SCREENS)
     add(
         "--screen",
-        type=screen_named,
+        type=screen_name_from_title,
         choices=SCREENS,
         metavar="NAME",
         help=f"Screen to export: {titles} (default: overview)",
@@ -58,7 +58,7 @@ def add_export(parser: Parser) -> None:
     add("--select", metavar="NODE", help="Name of the node to select in the exported screen")
     add(
         "--size",
-        type=columns_and_rows,
+        type=parse_screen_size,
         metavar="WxH",
         help="Terminal size in columns and rows (default: 110x34)",
     )
@@ -91,7 +91,7 @@ SCREENS: Final = (
 """The screens that can be exported from a recording."""
 
 
-def columns_and_rows(text: str) -> tuple[int, int]:
+def parse_screen_size(text: str) -> tuple[int, int]:
     width, _, height = text.lower().partition("x")
     if (
         width.isdecimal()
@@ -113,8 +113,8 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
         PERIOD_US,
         ExportOptions,
         count_export_frames,
-        export,
-        omission_notes,
+        export_timeline,
+        partial_export_notes,
     )
     from tui.recording.timeline import is_drawable
     from tui.view.format import size
@@ -156,7 +156,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     )
     bar = ProgressBar("pictures")
     try:
-        export(recording, file, options, lambda done, total: bar.show(done, total, screen))
+        export_timeline(recording, file, options, lambda done, total: bar.show(done, total, screen))
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
     finally:
@@ -165,7 +165,7 @@ def export_recording(recording: Recording, args: argparse.Namespace) -> int:
     duration_text = f", {exported_s:g} s" if duration_s else ""
     shown = "web page" if file.suffix.lower() == ".html" else screen
     say(f"{file}: {shown}{duration_text}, {size(file.stat().st_size)}")
-    if notes := omission_notes(recording, options):
+    if notes := partial_export_notes(recording, options):
         say(notes[0])
     if problem := recording.error or TRUNCATED_MESSAGE * (
         recording.cut_off and not recording.being_written
@@ -181,39 +181,41 @@ it.
 """
 
 
-def _export_time(recording: Recording, text: str | None, zone_us: int, *, animated: bool) -> int:
+def _export_time(
+    recording: Recording, at_option: str | None, zone_us: int, *, animated: bool
+) -> int:
     """Convert the `--at` option to a timestamp in the recording. Without the option, use the first
     marked event. If no event is marked, use the first frame.
     """
-    from tui.commands import InvalidCommandError, moment_before, second_of_day
+    from tui.commands import InvalidCommandError, moment_before, parse_second_of_day
     from tui.recording.timeline import is_drawable
 
-    if text is None:
+    if at_option is None:
         first = _first_frame_time(recording)
         marked = (mark.t for mark in recording.marks if first <= mark.t <= recording.end_us)
         mark = next((t for t in marked if is_drawable(recording.view_at(t))), first)
         return max(first, mark - LEAD_US) if animated else mark
     try:
         at = (
-            moment_before(second_of_day(text), recording.end_us, zone_us)
-            if ":" in text
-            else recording.begin_us + round(_parse_offset(text) * 1e6)
+            moment_before(parse_second_of_day(at_option), recording.end_us, zone_us)
+            if ":" in at_option
+            else recording.begin_us + round(_parse_offset_s(at_option) * 1e6)
         )
     except (InvalidCommandError, argparse.ArgumentTypeError) as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     if not recording.begin_us <= at <= recording.end_us:
         length_s = (recording.end_us - recording.begin_us) / 1e6
         raise CommandError(
-            f"--at {text} is outside the recording, which is {length_s:.0f} s long", EXIT_USAGE
+            f"--at {at_option} is outside the recording, which is {length_s:.0f} s long", EXIT_USAGE
         )
     return at
 
 
-def _parse_offset(text: str) -> float:
+def _parse_offset_s(text: str) -> float:
     """Parse an offset in seconds from the start of the recording. Unlike a duration, it may be 0."""
-    return 0.0 if re.fullmatch(r"0+(\.0*)?s?", text) else seconds(text)
+    return 0.0 if re.fullmatch(r"0+(\.0*)?s?", text) else parse_seconds(text)
 
 
 def _first_frame_time(recording: Recording) -> int:
-    opening = recording.opening()
+    opening = recording.first_drawable_seq()
     return recording.fact(opening)[1] if opening else recording.begin_us

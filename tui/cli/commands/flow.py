@@ -9,7 +9,7 @@ from cluster.input_limits import parse_json
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import FailoverAddresses, request_sender, send_command, send_request
 from tui.cli.options import add_address
-from tui.cli.output import say, show, stream, warn
+from tui.cli.output import print_streaming_line, say, show, warn
 from tui.cli.parser import Commands, wait_a_second
 
 MODES: Final = ("unbounded", "shed", "demand")
@@ -91,7 +91,7 @@ def add(commands: Commands) -> None:
 
 def flow(args: argparse.Namespace) -> int:
     if args.act:
-        return _start_or_stop(args)
+        return _start_or_stop_pipeline(args)
     from cluster.runtime.clock import now
     from tui.cli.text.flow import PipelineWatch, stalled_pipelines
     from tui.cli.text.layout import to_json
@@ -112,19 +112,19 @@ def flow(args: argparse.Namespace) -> int:
         wait_a_second()
         pipelines = addresses.poll(lambda at: _refresh_and_fetch(addresses, at))
         if not args.json:
-            stream("")
+            print_streaming_line("")
 
 
-def _start_or_stop(args: argparse.Namespace) -> int:
+def _start_or_stop_pipeline(args: argparse.Namespace) -> int:
     from urllib.parse import quote
 
     if not args.name:
         raise CommandError(f"{args.act} requires the name of a pipeline", EXIT_USAGE)
     if args.act == "stop":
-        from tui.cli.text.flow import queued_items
+        from tui.cli.text.flow import count_queued_items
         from tui.view.format import counted
 
-        queued = queued_items(_fetch_pipelines(args.address), args.name)
+        queued = count_queued_items(_fetch_pipelines(args.address), args.name)
         send_command(args.address, "DELETE", "/flows/" + quote(args.name, safe=""))
         discarded = f" and discarded about {counted(queued, 'queued item')}"
         say(f"Stopped pipeline {args.name}{discarded if queued else ''}.")
@@ -174,11 +174,11 @@ def _fetch_pipelines(address: str) -> dict[str, Any]:
     from tui.cli.cluster_queries import query_each_node
     from tui.cli.text.flow import merge_flows
 
-    def fetch(send: Any, at: str) -> dict[str, Any]:
+    def fetch(send: Any, node_address: str) -> dict[str, Any]:
         try:
-            return parse_json(send(at, "GET", "/flows", b"", {})[2])
+            return parse_json(send(node_address, "GET", "/flows", b"", {})[2])
         except ValueError:
-            raise NotANodeError(at) from None
+            raise NotANodeError(node_address) from None
 
     responses = query_each_node(fetch, request_sender(address), address, CommandError)
     if not responses:

@@ -9,13 +9,19 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Any, ClassVar, Final
 
-from tui.cli.argument_types import address, writable_directory, writable_file
+from tui.cli.argument_types import address, parse_output_directory, writable_file
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.manual_pages import PACKAGES as PACKAGES
-from tui.cli.manual_pages import ROOT, linked_page, page_files, pages, unique_stems
+from tui.cli.manual_pages import (
+    ROOT,
+    full_names_by_short_name,
+    page_files,
+    pages,
+    resolve_page_link,
+)
 from tui.cli.output import say
 from tui.cli.parser import Commands, closest
-from tui.cli.text.help_layout import fill_to_terminal, format_entry
+from tui.cli.text.help_layout import format_entry, wrap_to_terminal
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 
 WIDTH_MAX: Final = 100
@@ -82,7 +88,7 @@ def add(commands: Commands) -> None:
         metavar="SHELL",
         help="Shell to print the script for: bash, zsh or fish",
     )
-    command.epilog = COMPLETION_ENDS.format(absolute_command())
+    command.epilog = COMPLETION_ENDS.format(absolute_command_line())
     command.formatter_class = argparse.RawDescriptionHelpFormatter
     command.set_defaults(commands=commands)
 
@@ -106,10 +112,10 @@ def show_help(args: argparse.Namespace) -> int:
     topic = " ".join((args.word, *getattr(args, "rest", ())))
     name = topic.lower()
     path = pages().get(name.removeprefix("docs/").removesuffix(".md"))
-    stems = unique_stems()
+    stems = full_names_by_short_name()
     if path is not None:
         note = f"\nRun `{args.prog} {name} --help` for the options of the command.\n"
-        _show_file(path, args.prog, note if name in commands.parsers else "")
+        _show_manual_file(path, args.prog, note if name in commands.parsers else "")
     elif name in commands.parsers:
         say(commands.parsers[name].format_help().rstrip())
         if name in TERM_NAMES:
@@ -119,7 +125,7 @@ def show_help(args: argparse.Namespace) -> int:
     elif name in stems and name not in (*GLOSSARY, *TERM_NAMES):
         term = look_up(name)
         note = f"\nRun `{args.prog} help {term.name}` for a short definition.\n" if term else ""
-        _show_file(page_files()[stems[name]], args.prog, note)
+        _show_manual_file(page_files()[stems[name]], args.prog, note)
     else:
         say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
     return EXIT_OK
@@ -127,7 +133,7 @@ def show_help(args: argparse.Namespace) -> int:
 
 def _list_topics(commands: Commands, prog: str) -> None:
     say(commands.top.format_help())
-    say(fill_to_terminal(f"manual pages (run `{prog} help PAGE` to read one):"))
+    say(wrap_to_terminal(f"manual pages (run `{prog} help PAGE` to read one):"))
     files = page_files()
     width = max(map(len, files), default=0) + 2
     for name, path in files.items():
@@ -135,10 +141,10 @@ def _list_topics(commands: Commands, prog: str) -> None:
             title = page.readline().strip("# \n")
         say(format_entry(name, title, width))
     terms = f"Run `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
-    say(f"\n{fill_to_terminal(terms)}")
+    say(f"\n{wrap_to_terminal(terms)}")
 
 
-def _show_file(path: Path, prog: str, note: str = "") -> None:
+def _show_manual_file(path: Path, prog: str, note: str = "") -> None:
     name = next(name for name, file in page_files().items() if file == path)
     show_page(path.read_text(encoding="utf-8") + note, prog, name)
 
@@ -148,7 +154,7 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
     from tui.terms import TERM_NAMES, look_up, suggest
 
     if word.lower() in GLOSSARY:
-        return fill_to_terminal(
+        return wrap_to_terminal(
             f"Terms, each shown by `{prog} help TERM`: {', '.join(TERM_NAMES)}."
         )
     term = look_up(word)
@@ -160,13 +166,13 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
             or f"`{prog} help` lists all topics"
         )
         raise CommandError(f"no help topic matches {word!r}; {advice}", EXIT_USAGE)
-    paragraphs = [fill_to_terminal(text) for text in (term.definition, term.application) if text]
+    paragraphs = [wrap_to_terminal(text) for text in (term.definition, term.application) if text]
     references = [f"See also: {', '.join(term.related)}"]
     if term.screen is not None:
         references.append(f"Dashboard: tab {TAB_DIGITS[term.screen]}, {SCREEN_TITLES[term.screen]}")
     if term.page:
         references.append(f"Manual: {prog} help {term.page}")
-    return "\n\n".join((term.name, *paragraphs, "\n".join(map(fill_to_terminal, references))))
+    return "\n\n".join((term.name, *paragraphs, "\n".join(map(wrap_to_terminal, references))))
 
 
 def show_page(text: str, prog: str, name: str = "") -> None:
@@ -208,7 +214,7 @@ def adapt_for_terminal(text: str, prog: str, name: str = "") -> str:
         is_image, label, target = link.groups()
         if is_image:
             return f"(Image: {label})"
-        page = linked_page(name, target)
+        page = resolve_page_link(name, target)
         return f"{label} (`{prog} help {page}`)" if page else label
 
     text = re.sub(r"^<!--.*?-->$", "", text, flags=re.MULTILINE)
@@ -218,7 +224,7 @@ def adapt_for_terminal(text: str, prog: str, name: str = "") -> str:
 # --- completion ------------------------------------------------------------------------------------
 
 
-def absolute_command() -> str:
+def absolute_command_line() -> str:
     """Return the command line that runs this program from any directory."""
     script = str(ROOT / "demo.sh")
     if "MASTERLESS_PROG" not in os.environ:
@@ -235,20 +241,20 @@ def completion(args: argparse.Namespace) -> int:
     from tui.terms import TERM_NAMES
 
     commands: Commands = args.commands
-    called = absolute_command()
+    called = absolute_command_line()
     commands.top.prog = os.path.basename(called.strip("'"))
     addresses = shtab.cmd(f"{called} completion addresses 2>/dev/null")
     for parser in commands.parsers.values():
-        _mark(parser._actions, addresses)
+        _assign_completers(parser._actions, addresses)
     for action in commands.parsers["help"]._actions:
         if action.dest == "word":
             action.choices = [*pages(), *commands.parsers, *(t for t in TERM_NAMES if " " not in t)]
     script = shtab.complete(commands.top, args.shell)
-    say(_with_whole_words(script) if args.shell == "bash" else script)
+    say(_patch_colon_completion(script) if args.shell == "bash" else script)
     return EXIT_OK
 
 
-def _with_whole_words(script: str) -> str:
+def _patch_colon_completion(script: str) -> str:
     """Patch the bash completion script that shtab generates, so that HOST:PORT is completed as one
     word. By default, bash splits words at a colon.
     """
@@ -259,19 +265,19 @@ def _with_whole_words(script: str) -> str:
     return f"{functions.rstrip()}\n{around}\n{registered}{function}_words {command}"
 
 
-def _mark(actions: Iterable[Any], addresses: object) -> None:
+def _assign_completers(actions: Iterable[Any], address_completer: object) -> None:
     """Set the shtab completer of each argument, based on its type or its metavar."""
     import shtab
 
     for action in actions:
         if isinstance(action, argparse._SubParsersAction):
             for parser in action.choices.values():
-                _mark(parser._actions, addresses)
+                _assign_completers(parser._actions, address_completer)
         elif action.type is address:
-            action.complete = addresses
+            action.complete = address_completer
         elif action.type in (Path, writable_file) or str(action.metavar).startswith("FILE"):
             action.complete = shtab.FILE
-        elif action.type is writable_directory or action.metavar == "DIR":
+        elif action.type is parse_output_directory or action.metavar == "DIR":
             action.complete = shtab.DIRECTORY
 
 

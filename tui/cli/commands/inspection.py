@@ -8,14 +8,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import address, seconds
-from tui.cli.commands.export import add_export, check_export_options, export_recording
+from tui.cli.argument_types import address, parse_seconds
+from tui.cli.commands.export import add_export_options, check_export_options, export_recording
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
 from tui.cli.http_requests import (
     FailoverAddresses,
     check_reachable,
-    cluster_records,
     cluster_view,
+    query_failure_history,
     watch_external,
 )
 from tui.cli.options import (
@@ -23,10 +23,10 @@ from tui.cli.options import (
     PLAIN_HELP,
     WHERE,
     add_address,
-    add_appearance,
-    add_engine_files,
-    add_log,
-    add_serve,
+    add_appearance_options,
+    add_credential_options,
+    add_log_option,
+    add_serve_options,
     appearance_from_args,
     create_browser_page,
     open_log,
@@ -56,7 +56,7 @@ INCIDENTS_END: Final = "The exit status is 1 if any incident is still open."
 def add(commands: Commands) -> None:
     command = commands.add("inspect", inspect, "Open the dashboard for a running cluster")
     add_address(command, allow_external=True)
-    add_engine_files(command)
+    add_credential_options(command)
     command.add_argument(
         "--allow-faults",
         "--faults",
@@ -64,16 +64,16 @@ def add(commands: Commands) -> None:
         action="store_true",
         help="Allow injecting network faults from the dashboard, after confirmation. The nodes must also run with --allow-faults (default: read-only)",
     )
-    add_appearance(command)
+    add_appearance_options(command)
     command.add_argument("--plain", action="store_true", help=PLAIN_HELP)
-    add_serve(command)
-    add_log(command)
+    add_serve_options(command)
+    add_log_option(command)
 
     command = commands.add(
         "status", status, "Show the health of a cluster and the state of each node"
     )
     add_address(command, json=True, allow_external=True)
-    add_engine_files(command)
+    add_credential_options(command)
     polling = command.add_mutually_exclusive_group()
     polling.add_argument(
         "--watch",
@@ -82,7 +82,7 @@ def add(commands: Commands) -> None:
     )
     polling.add_argument(
         "--wait",
-        type=seconds,
+        type=parse_seconds,
         metavar="SECONDS",
         help="Wait up to SECONDS until it is safe to stop the next node in a rolling restart",
     )
@@ -90,7 +90,7 @@ def add(commands: Commands) -> None:
 
     command = commands.add("members", members, "Show each node's view of the cluster membership")
     add_address(command, json=True, allow_external=True)
-    add_engine_files(command)
+    add_credential_options(command)
     command.add_argument(
         "--groups",
         action="store_true",
@@ -98,7 +98,7 @@ def add(commands: Commands) -> None:
     )
     command = commands.add("ring", ring, "Show which nodes own each partition of the hash ring")
     add_address(command, json=True, allow_external=True)
-    add_engine_files(command)
+    add_credential_options(command)
     command.add_argument(
         "--name",
         metavar="NAME",
@@ -129,9 +129,9 @@ def inspect(args: argparse.Namespace) -> int:
     also = check_reachable(args.address)  # Fail before opening the dashboard.
     log = open_log(args)
     if page is None and (args.plain or not can_draw()):
-        from tui.cli.commands.plain import follow
+        from tui.cli.commands.plain import print_cluster_events
 
-        return run_async(follow(args.address, print_and_log(log)))
+        return run_async(print_cluster_events(args.address, print_and_log(log)))
     appearance = appearance_from_args(args)
     from tui.app import run_inspect as run_dashboard
 
@@ -148,7 +148,7 @@ def inspect(args: argparse.Namespace) -> int:
 
 def status(args: argparse.Namespace) -> int:
     try:
-        return _status(args)
+        return _report_status(args)
     except CommandError as error:
         if args.json and error.code == EXIT_UNREACHABLE:
             from tui.cli.text.layout import to_json
@@ -158,7 +158,7 @@ def status(args: argparse.Namespace) -> int:
         raise
 
 
-def _status(args: argparse.Namespace) -> int:
+def _report_status(args: argparse.Namespace) -> int:
     from cluster.runtime.clock import now as clock
     from tui.cli.text.layout import to_json
     from tui.cli.text.status import StatusWatch, status_text, summary_lines
@@ -166,13 +166,15 @@ def _status(args: argparse.Namespace) -> int:
     from tui.cli.text.status_report import status as build_status
 
     if args.wait is not None:
-        return _wait(args)
+        return _wait_until_healthy(args)
     watch = StatusWatch()
 
     def print_if_changed(report: Status, now: int, summary: Sequence[str] = ()) -> None:
         if watch.has_changed(report):
             show(
-                to_json(report) if args.json else watch.block(report, now, output_width(), summary),
+                to_json(report)
+                if args.json
+                else watch.format_status(report, now, output_width(), summary),
                 streaming=True,
             )
 
@@ -198,7 +200,7 @@ def _status(args: argparse.Namespace) -> int:
         result = watched.poll(cluster_view)
 
 
-def _wait(args: argparse.Namespace) -> int:
+def _wait_until_healthy(args: argparse.Namespace) -> int:
     """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
     cluster detects a stopped node only after a delay.
     """
@@ -277,7 +279,7 @@ def incidents(args: argparse.Namespace) -> int:
     from tui.cli.text.incidents import incidents_text
     from tui.cli.text.layout import to_json
 
-    report = incidents_document(*cluster_records(args.address))
+    report = incidents_document(*query_failure_history(args.address))
     show(to_json(report) if args.json else incidents_text(report))
     return EXIT_FAILURE if report.open else EXIT_OK
 
@@ -290,7 +292,7 @@ and you can fix it with --repair.
 """
 
 
-def add_recordings(commands: Commands) -> None:
+def add_recording_commands(commands: Commands) -> None:
     command = commands.add("record", record, "Record the events of a running cluster to a file")
     command.add_argument("address", type=address, nargs="?", metavar="ADDRESS", help=WHERE)
     command.add_argument(
@@ -300,12 +302,12 @@ def add_recordings(commands: Commands) -> None:
         metavar="FILE.rec",
         help="Output file, which must not already exist",
     )
-    add_engine_files(command)
+    add_credential_options(command)
     command.add_argument(
         "--repair", type=Path, metavar="FILE", help="Repair a truncated recording and exit"
     )
     command.add_argument(
-        "--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
+        "--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
     )
     command.epilog = RECORD_ENDS
 
@@ -316,9 +318,9 @@ def add_recordings(commands: Commands) -> None:
         metavar="FILE.rec",
         help="Recording made with the record command, or by pressing R in the dashboard",
     )
-    add_appearance(command)
-    add_serve(command)
-    add_export(command)
+    add_appearance_options(command)
+    add_serve_options(command)
+    add_export_options(command)
 
 
 def record(args: argparse.Namespace) -> int:
@@ -326,7 +328,7 @@ def record(args: argparse.Namespace) -> int:
         if args.address is not None:
             message = "--repair cannot be used with an address. Pass only --repair FILE.rec."
             raise CommandError(message, EXIT_USAGE)
-        return _repair(args.repair)
+        return _repair_recording(args.repair)
     if args.address is None or args.file is None:
         example = f"{args.prog} record 127.0.0.1:7500 incident.rec"
         message = f"record requires an ADDRESS and an output FILE.rec, for example: {example}"
@@ -342,12 +344,12 @@ def record(args: argparse.Namespace) -> int:
         raise creation_error(args.file, error) from None
 
 
-def _repair(path: Path) -> int:
+def _repair_recording(path: Path) -> int:
     from tui.recording.reader import NotARecordingError
-    from tui.recording.repair import RepairFailedError, repair
+    from tui.recording.repair import RepairFailedError, repair_recording
 
     try:
-        say(repair(path))
+        say(repair_recording(path))
     except (NotARecordingError, RepairFailedError) as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
     except OSError as error:

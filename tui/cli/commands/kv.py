@@ -10,13 +10,13 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from cluster.input_limits import parse_json
-from tui.cli.argument_types import address, header_text, read_standard_input
+from tui.cli.argument_types import address, parse_header_value, read_standard_input
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect
 from tui.cli.options import ADDRESS_HELP
 from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands, Parser
-from tui.cli.text.kv import KvResponse, kv_json, kv_notes, kv_value
+from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
 
 if TYPE_CHECKING:
     from cluster.client.results import KeyResult
@@ -50,18 +50,18 @@ def add(commands: Commands) -> None:
             )
             sub.add_argument(
                 "--type",
-                type=header_text,
+                type=parse_header_value,
                 default="text/plain",
                 help="Content type of the value (default: text/plain)",
             )
         # The CRDT types are slow to import.
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
-            _add_change(sub)
+            _add_crdt_update_options(sub)
         sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
         if verb in ("put", "delete"):
             sub.add_argument(
                 "--context",
-                type=header_text,
+                type=parse_header_value,
                 default="",
                 help="Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
             )
@@ -73,7 +73,7 @@ def add(commands: Commands) -> None:
         sub.set_defaults(run=kv, verb=verb)
 
 
-def _add_change(parser: argparse.ArgumentParser) -> None:
+def _add_crdt_update_options(parser: argparse.ArgumentParser) -> None:
     from cluster.values.crdt import FIELD_TYPES, TYPES
 
     parser.epilog = UPDATE_EPILOG
@@ -112,7 +112,7 @@ def parse_value(text: str) -> int | str:
     return text
 
 
-def update_body(args: argparse.Namespace) -> bytes:
+def build_crdt_update_body(args: argparse.Namespace) -> bytes:
     """Build the JSON body of a CRDT update. Raises `CommandError` if the options don't match the
     type.
     """
@@ -157,7 +157,7 @@ def _change_of(
     raise CommandError(f"updating {target} requires {expected}", EXIT_USAGE)
 
 
-def _is_valid_context(text: str) -> bool:
+def _is_valid_causal_context(text: str) -> bool:
     from cluster.api.http import HttpError
     from cluster.api.routes_kv import parse_context_header
 
@@ -182,7 +182,7 @@ def _send(args: argparse.Namespace) -> KeyResult:
     if args.verb == "put":
         body = read_standard_input() if args.value == "-" else os.fsencode(args.value)
     elif args.verb == "update":
-        body = update_body(args)
+        body = build_crdt_update_body(args)
     with connect(args.at) as client:
         try:
             if args.verb == "put":
@@ -190,7 +190,7 @@ def _send(args: argparse.Namespace) -> KeyResult:
             if args.verb == "delete":
                 return client.delete(key, context=args.context)
         except ClientError as error:
-            if error.code != "bad header" or _is_valid_context(args.context):
+            if error.code != "bad header" or _is_valid_causal_context(args.context):
                 raise
             message = (
                 f"invalid --context {args.context!r}. Pass the context that `{args.prog} kv get` "
@@ -222,9 +222,9 @@ def _print_result(args: argparse.Namespace, result: KeyResult) -> int:
         show(kv_json(response))
     else:
         with ignore_broken_pipe():
-            sys.stdout.buffer.write(kv_value(response, for_terminal=sys.stdout.isatty()))
+            sys.stdout.buffer.write(kv_stdout_bytes(response, for_terminal=sys.stdout.isatty()))
             sys.stdout.flush()
-        warn("\n".join(kv_notes(response, args.prog, args.key, args.at)))
+        warn("\n".join(kv_stderr_lines(response, args.prog, args.key, args.at)))
     if status == 404:
         warn(f"{args.prog}: key {args.key!r} not found: {parse_json(body)['detail']}")
     return EXIT_FAILURE if status == 404 else EXIT_OK

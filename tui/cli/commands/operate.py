@@ -8,11 +8,11 @@ import sys
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from tui.cli.argument_types import address, fraction_argument, milliseconds, non_negative_integer
+from tui.cli.argument_types import address, non_negative_integer, parse_fraction, parse_milliseconds
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.http_requests import cluster_view, send_command, send_request
 from tui.cli.options import ADDRESS_HELP, add_address
-from tui.cli.output import discard, say, show
+from tui.cli.output import redirect_to_devnull, say, show
 from tui.cli.parser import Commands, Parser, run_async
 
 if TYPE_CHECKING:
@@ -35,7 +35,7 @@ LINK_FAULT_HELP = {
 """Help for the subcommands that act on the links of one node."""
 
 
-def add_fault(commands: Commands) -> None:
+def add_fault_commands(commands: Commands) -> None:
     from cluster.values.faults import supported_faults
 
     command = commands.add(
@@ -76,7 +76,7 @@ def add_fault(commands: Commands) -> None:
         if fault_type.takes == "share":
             add(
                 "--fraction",
-                type=fraction_argument,
+                type=parse_fraction,
                 required=True,
                 metavar="0..1",
                 help="Fraction of packets to drop, from 0 to 1",
@@ -84,7 +84,7 @@ def add_fault(commands: Commands) -> None:
         if fault_type.takes == "node and time":
             add(
                 "--ms",
-                type=milliseconds,
+                type=parse_milliseconds,
                 required=True,
                 metavar="MS",
                 dest="delay_ms",
@@ -110,11 +110,11 @@ def add_fault(commands: Commands) -> None:
 
 def fault(args: argparse.Namespace) -> int:
     """Inject or remove a network fault, and print the node's active faults."""
-    from tui.cli.cluster_queries import unknown_peers
+    from tui.cli.cluster_queries import unknown_peers_error
 
     if args.verb == "heal" and args.everywhere:
-        return _inject(args, lambda faults, _: faults.heal())
-    if args.verb != "heal" and (reason := unknown_peers(send_request, args.at, args.peers)):
+        return _run_fault_action(args, lambda faults, _: faults.heal())
+    if args.verb != "heal" and (reason := unknown_peers_error(send_request, args.at, args.peers)):
         raise CommandError(reason, EXIT_USAGE)
     body: dict[str, Any] = {"kind": args.verb, "peers": args.peers}
     for name in ("direction", "fraction", "delay_ms"):
@@ -135,10 +135,10 @@ def partition(args: argparse.Namespace) -> int:
         assert isinstance(parsed, InjectFault)
         return faults.partition(parsed.nodes)
 
-    return _inject(args, split)
+    return _run_fault_action(args, split)
 
 
-def _inject(
+def _run_fault_action(
     args: argparse.Namespace, action: Callable[[LinkFaults, ClusterView], Awaitable[str]]
 ) -> int:
     """Fetch the cluster's current state, and call `action` to inject or remove a network fault. If
@@ -150,12 +150,12 @@ def _inject(
     at, prog = args.at, args.prog
     view, _ = cluster_view(at)
 
-    async def act() -> int:
+    async def apply_fault() -> int:
         heal = f"to undo it, run: {prog} fault heal --everywhere --at {at}"
         return show([await action(link_faults.LinkFaults(lambda: view, undo_hint=heal), view)])
 
     try:
-        return run_async(act())
+        return run_async(apply_fault())
     except LabError as refused:
         raise CommandError(f"{refused}.", EXIT_USAGE) from None
 
@@ -163,7 +163,7 @@ def _inject(
 # --- partitions and members -------------------------------------------------------------------------
 
 
-def add_partitions(commands: Commands) -> None:
+def add_rebalance_commands(commands: Commands) -> None:
     command = commands.add(
         "transfers", transfers, "List, cancel or resume partition transfers between nodes"
     )
@@ -260,14 +260,14 @@ def plan(args: argparse.Namespace) -> int:
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
     from tui.cli.text.layout import to_json
-    from tui.cli.text.partitions import plan_document, plan_for, plan_text
+    from tui.cli.text.partitions import plan_document, plan_rebalance, plan_text
 
     if not args.join and not args.drain:
         raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
     view, now = cluster_view(args.address)
     try:
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
-        result = plan_for(view, now, joins, drains)
+        result = plan_rebalance(view, now, joins, drains)
     except PlanError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     show(to_json(plan_document(result)) if args.json else plan_text(result))
@@ -289,12 +289,12 @@ def forget(args: argparse.Namespace) -> int:
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
     from tui.cli.text.layout import to_json
-    from tui.cli.text.partitions import forget_preview, forget_preview_text
+    from tui.cli.text.partitions import format_removal_preview, node_removal_preview
 
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)
     try:
-        result = forget_preview(view, now, names)
+        result = node_removal_preview(view, now, names)
     except PlanError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     if args.json and not args.yes:
@@ -302,10 +302,10 @@ def forget(args: argparse.Namespace) -> int:
     command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"
     try:
         if not args.json:
-            show(forget_preview_text(result), streaming=not args.yes)
+            show(format_removal_preview(result), streaming=not args.yes)
         agreed = args.yes or _confirm(command_line)
     except BrokenPipeError:
-        discard(sys.stdout)
+        redirect_to_devnull(sys.stdout)
         raise _confirmation_error(command_line) from None
     if not agreed:
         say("Nothing was changed.")

@@ -15,14 +15,14 @@ from cluster.experiments.compare.results import Comparison
 from cluster.experiments.pairs.model import PAIRS, PairRecord
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.output import warn
-from tui.dashboard.saving import replace_text
+from tui.dashboard.saving import overwrite_text_file
 from tui.draw.frame import Frame
-from tui.draw.pair_picture import whole_picture
-from tui.draw.svg import svg
+from tui.draw.pair_picture import draw_full_experiment
+from tui.draw.svg import frame_to_svg
 from tui.draw.themes import Palette
 from tui.export.html_player import PHONE, PageTab, PlayerPage
 from tui.scene import Scene
-from tui.screens.compare.screen import picture
+from tui.screens.compare.screen import render_comparison
 from tui.view.format import counted, size
 from tui.view.model import ClusterView
 
@@ -31,7 +31,7 @@ WIDTH: Final = 118
 SCENE: Final = Scene(ClusterView(), 0)
 
 
-class NamedPicture(NamedTuple):
+class NamedChart(NamedTuple):
     """A chart with the name and description that its tab shows."""
 
     name: str
@@ -45,43 +45,45 @@ def export_comparisons(comparisons: list[Comparison], args: argparse.Namespace) 
     cannot be written.
     """
     pictures = [
-        NamedPicture(comparison.schedule, comparison.about, partial(picture, comparison, SCENE))
+        NamedChart(
+            comparison.schedule, comparison.about, partial(render_comparison, comparison, SCENE)
+        )
         for comparison in comparisons
     ]
-    _export("Architectures compared", pictures, Path(args.export), args.theme or "dark")
+    _export_charts("Architectures compared", pictures, Path(args.export), args.theme or "dark")
 
 
-def export_pairs(records: list[PairRecord], args: argparse.Namespace) -> None:
+def export_design_experiments(records: list[PairRecord], args: argparse.Namespace) -> None:
     """Write the results of the experiments that compare a wrong design with a right one to the
     `--export` file. Raises `CommandError` if the file cannot be written.
     """
     pictures = [
-        NamedPicture(
+        NamedChart(
             record.name,
             f"{record.dont} {record.do}",
-            partial(whole_picture, PAIRS[record.name], record),
+            partial(draw_full_experiment, PAIRS[record.name], record),
         )
         for record in records
     ]
     title = "What not to do, and what to do instead"
-    _export(title, pictures, Path(args.export), args.theme or "dark")
+    _export_charts(title, pictures, Path(args.export), args.theme or "dark")
 
 
-def _export(title: str, pictures: list[NamedPicture], file: Path, palette: Palette) -> None:
+def _export_charts(title: str, pictures: list[NamedChart], file: Path, palette: Palette) -> None:
     is_html = file.suffix.lower() == ".html"
     try:
         text = (
             _render_html(title, pictures, palette)
             if is_html
-            else svg(_stack_vertically(pictures), palette)
+            else frame_to_svg(_stack_vertically(pictures), palette)
         )
-        replace_text(file, text)
+        overwrite_text_file(file, text)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
     warn(f"{file}: {counted(len(pictures), 'chart')}, {size(file.stat().st_size)}")
 
 
-def _stack_vertically(pictures: list[NamedPicture]) -> Frame:
+def _stack_vertically(pictures: list[NamedChart]) -> Frame:
     """Render the charts into one frame, stacked vertically."""
     frames = [chart.draw(WIDTH) for chart in pictures]
     column = Frame(WIDTH, sum(frame.height for frame in frames))
@@ -92,11 +94,11 @@ def _stack_vertically(pictures: list[NamedPicture]) -> Frame:
     return column
 
 
-def _render_html(title: str, pictures: list[NamedPicture], palette: Palette) -> str:
+def _render_html(title: str, pictures: list[NamedChart], palette: Palette) -> str:
     page = PlayerPage(palette, SCENE.glyphs)
     for chart in pictures:
         page.begin(PageTab(chart.name, chart.description))
         for size_name, width in (("wide", WIDTH), ("phone", PHONE[0])):
             frame = chart.draw(width)
             page.add(chart.name, size_name, frame, ("compare", SCENE), frame.height)
-    return page.html(title, pictures[0].name)
+    return page.render_html(title, pictures[0].name)

@@ -11,13 +11,13 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from cluster.facts import Fact
-from cluster.lab.cluster import ONE_COPY, replicas_for
-from cluster.lab.demo import Demo, DemoOptions, Stopping, stop_requests
+from cluster.lab.cluster import ONE_COPY, replication_factor_for
+from cluster.lab.demo import Demo, DemoOptions, Stopping, listen_for_stop_signals
 from tui.cli.plain_log import PERIOD_S, PlainLog
 from tui.cli.text.layout import clock
 from tui.fold.fold import fold
 from tui.sources.live import LiveSource, now_us
-from tui.sources.polled import ForeignSource, open_source
+from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
@@ -26,11 +26,11 @@ INTERRUPTED: Final = 130
 LinePrinter = Callable[[str], None]
 
 
-async def follow(address: str, print_line: LinePrinter) -> int:
+async def print_cluster_events(address: str, print_line: LinePrinter) -> int:
     """Print a cluster's events until Ctrl-C, for `inspect --plain`."""
-    source = open_source(address)
+    source = open_fact_source(address)
     source.start()
-    with stop_requests() as stopping:
+    with listen_for_stop_signals() as stopping:
         try:
             await _print_events(source, [], print_line, stopping)
         finally:
@@ -56,12 +56,12 @@ async def follow_demo(
     kind = options.architecture
     count = counted(options.nodes, "node")
     summary = f"seed {options.seed}, {count}, {options.profile} profile"
-    if replicas_for(options.nodes) == 1:
+    if replication_factor_for(options.nodes) == 1:
         summary += f", {ONE_COPY}"
     print_line(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
     demo = Demo(options, on_fact)
     source.start()
-    with stop_requests() as stopping:
+    with listen_for_stop_signals() as stopping:
         endless = duration_s is None
         printing = asyncio.create_task(
             _print_events(source, lab_facts, print_line, stopping, endless=endless)
@@ -79,7 +79,7 @@ async def follow_demo(
             if stopping.is_set():
                 return INTERRUPTED if stopping.interrupted else 0
             await demo.workload.pause()
-            audit = await demo.audit()
+            audit = await demo.check_lost_writes()
             print_line(f"{clock(now_us())}  --  audit: {audit}")
             return 1 if audit.unreadable else 0
         finally:
@@ -102,7 +102,7 @@ def stdout_is_closed() -> bool:
 
 
 async def _print_events(
-    source: LiveSource | ForeignSource,
+    source: LiveSource | ExternalClusterSource,
     lab_facts: list[Fact],
     print_line: LinePrinter,
     stopping: Stopping,
@@ -125,4 +125,4 @@ async def _print_events(
         batch: Sequence[Fact] = [*lab_facts, *source.drain()]
         lab_facts.clear()
         view = fold(view, batch)
-        plain.show(view, max(now_us(), view.at))
+        plain.print_new_events(view, max(now_us(), view.at))

@@ -7,13 +7,13 @@ import sys
 from pathlib import Path
 from typing import Final
 
-from cluster.lab.demo import stop_requests
+from cluster.lab.demo import listen_for_stop_signals
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import say, warn
 from tui.engines.registry import without_secrets
 from tui.recording.writer import Recorder
 from tui.sources.live import LiveSource, now_us
-from tui.sources.polled import ForeignSource, open_source
+from tui.sources.polled import ExternalClusterSource, open_fact_source
 from tui.terminal import can_draw
 from tui.view.format import counted, elapsed, size
 
@@ -32,7 +32,7 @@ async def record_cluster(address: str, path: Path, duration_s: float | None, pro
 
     Raises `OSError` if the file can't be created, and `CommandError` if a later write fails.
     """
-    source = open_source(address)
+    source = open_fact_source(address)
     recorders: list[Recorder] = []
     try:
         return await _record(source, path, duration_s, (without_secrets(address), prog), recorders)
@@ -58,30 +58,30 @@ def creation_error(path: Path, error: OSError) -> CommandError:
 def write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> CommandError:
     """Return the error for a failed write to a recording, and delete the file if it is empty."""
     reason = error.strerror or error
-    if not recorder.written:
+    if not recorder.facts_written:
         _remove_empty_recording(path, recorder)
         advice = "Free some disk space, or record to another disk."
         return CommandError(
             f"cannot write to {path}: {reason}. Nothing was recorded. {advice}", EXIT_FAILURE
         )
     advice = (
-        f"The {recorder.written:,} events written so far are intact. To view them, run: {prog} "
+        f"The {recorder.facts_written:,} events written so far are intact. To view them, run: {prog} "
         f"replay {path}"
     )
     return CommandError(f"cannot write to {path}: {reason}. {advice}", EXIT_FAILURE)
 
 
 async def _record(
-    source: LiveSource | ForeignSource,
+    source: LiveSource | ExternalClusterSource,
     path: Path,
     duration_s: float | None,
-    names: tuple[str, str],
+    address_and_prog: tuple[str, str],
     recorders: list[Recorder],
 ) -> int:
-    address, prog = names
+    address, prog = address_and_prog
     started_at = now_us()
     is_terminal = can_draw(sys.stderr)
-    with Recorder(path, address, started_at) as recorder, stop_requests() as stopping:
+    with Recorder(path, address, started_at) as recorder, listen_for_stop_signals() as stopping:
         recorders.append(recorder)
         source.start()
         polls = 0
@@ -109,7 +109,7 @@ async def _record(
     if is_terminal:
         print(file=sys.stderr)
     if recorder.file_status in LOST:
-        raise CommandError(f"{path} was {_describe_loss(recorder)}", EXIT_FAILURE)
+        raise CommandError(f"{path} was {_describe_lost_recording(recorder)}", EXIT_FAILURE)
     if not recorder.view.nodes:
         _remove_empty_recording(path, recorder)
         raise CommandError(
@@ -126,7 +126,7 @@ async def _record(
     return EXIT_OK
 
 
-def _describe_loss(recorder: Recorder) -> str:
+def _describe_lost_recording(recorder: Recorder) -> str:
     if recorder.file_status == "removed":
         return (
             "deleted during the recording, so the recorded events are lost. Record to a new file."

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, Any, Final
 
-from tui.cli.argument_types import read_standard_input, room_name
+from tui.cli.argument_types import parse_room_name, read_standard_input
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect, send_request
 from tui.cli.options import add_address
@@ -74,7 +74,7 @@ def add(commands: Commands) -> None:
     command.epilog = ROOM_ENDS
     add_address(command)
     add = command.add_argument
-    add("name", type=room_name, metavar="NAME", help="Name of the room")
+    add("name", type=parse_room_name, metavar="NAME", help="Name of the room")
     add(
         "act",
         nargs="?",
@@ -144,9 +144,9 @@ def room(args: argparse.Namespace) -> int:
     """
     from cluster.client.errors import RequestError
     from cluster.client.results import ROOM_TOKEN_HEADER
-    from tui.cli.text.rooms import RoomReply, reply_json, reply_note
+    from tui.cli.text.rooms import RoomReply, format_reply_outcome, reply_json
 
-    act, message = _parse_request(args)
+    act, message = _parse_action_and_message(args)
     with connect(args.address, CALL_TIMEOUT_S) as client:
         try:
             result = _send(client, args, act, message)
@@ -168,11 +168,11 @@ def room(args: argparse.Namespace) -> int:
         with ignore_broken_pipe():
             sys.stdout.buffer.write(reply.removesuffix(b"\n") + b"\n")
             sys.stdout.flush()
-    warn(reply_note(report))
+    warn(format_reply_outcome(report))
     return EXIT_OK
 
 
-def _parse_request(args: argparse.Namespace) -> tuple[str, bytes]:
+def _parse_action_and_message(args: argparse.Namespace) -> tuple[str, bytes]:
     """Return the action and the message. Raises `CommandError` if the arguments conflict."""
     act, message = args.act or "call", args.message
     if message is None and act == "cast":

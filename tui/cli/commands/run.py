@@ -6,23 +6,23 @@ import argparse
 import gc
 import os
 
-from tui.cli.argument_types import milliseconds, node_count, seconds
+from tui.cli.argument_types import parse_milliseconds, parse_node_count, parse_seconds
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
     DURATION_HELP,
     PLAIN_HELP,
-    add_appearance,
-    add_log,
-    add_serve,
+    add_appearance_options,
+    add_log_option,
+    add_serve_options,
     appearance_from_args,
     create_browser_page,
     open_log,
     print_and_log,
     serve_errors_as_command_errors,
 )
-from tui.cli.output import stream, warn
+from tui.cli.output import print_streaming_line, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.terminal import can_draw
 
@@ -33,36 +33,36 @@ def add(commands: Commands) -> None:
     parser = commands.add(
         "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
     )
-    parser.add_argument("--nodes", type=node_count, default=5, metavar="N", help=NODES_HELP)
-    _add_profile(parser)
-    _add_architecture(parser)
+    parser.add_argument("--nodes", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
+    _add_profile_option(parser)
+    _add_architecture_option(parser)
     parser.add_argument(
         "--seed",
         type=int,
         metavar="SEED",
         help="Random seed for the demo workload (default: random)",
     )
-    add_serve(parser)
-    add_appearance(parser)
+    add_serve_options(parser)
+    add_appearance_options(parser)
     parser.add_argument("--plain", action="store_true", help=PLAIN_HELP)
     parser.add_argument(
-        "--for", type=seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
+        "--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
     )
-    add_log(parser)
+    add_log_option(parser)
 
     parser = commands.add(
         "up", up, "Start a local cluster without the dashboard, and run it until Ctrl-C"
     )
     add = parser.add_argument
-    add("nodes", nargs="?", type=node_count, default=5, metavar="N", help=NODES_HELP)
+    add("nodes", nargs="?", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
     add(
         "--data",
         default="",
         metavar="DIR",
         help="Directory for the nodes' data (default: a temporary directory that is deleted on exit)",
     )
-    _add_profile(parser)
-    _add_architecture(parser)
+    _add_profile_option(parser)
+    _add_architecture_option(parser)
     add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
     add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
     add("--json", action="store_true", help="Print one line of JSON for each node that starts")
@@ -84,7 +84,7 @@ def add(commands: Commands) -> None:
         metavar="FILE",
         help="Python file that defines custom types of rooms (named, stateful actors)",
     )
-    add_log(parser)
+    add_log_option(parser)
 
     parser = commands.add("node", node, "Run a single node in the foreground")
     # The defaults of a node are slow to import.
@@ -94,12 +94,12 @@ def add(commands: Commands) -> None:
         add_arguments(parser)
 
 
-def _add_profile(parser: Parser) -> None:
+def _add_profile_option(parser: Parser) -> None:
     text = "Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)"
     parser.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
 
 
-def _add_architecture(parser: Parser) -> None:
+def _add_architecture_option(parser: Parser) -> None:
     parser.add_argument(
         "--architecture",
         choices=ARCHITECTURES,
@@ -166,7 +166,7 @@ def up(args: argparse.Namespace) -> int:
     from cluster.lab.demo import UpCommand, UpOptions
     from cluster.lab.lab_facts import LabError
     from cluster.runtime.clock import now
-    from cluster.runtime.node_log import LineFile, log_line
+    from cluster.runtime.node_log import BoundedLogFile, log_line
 
     options = UpOptions(
         nodes=args.nodes,
@@ -181,7 +181,7 @@ def up(args: argparse.Namespace) -> int:
         log=os.path.abspath(args.log) if args.log else "",
         rooms=os.path.abspath(args.rooms) if args.rooms else "",
     )
-    file = LineFile(args.log) if args.log else None
+    file = BoundedLogFile(args.log) if args.log else None
 
     def write_log(message: str) -> None:
         if file is not None:
@@ -192,7 +192,7 @@ def up(args: argparse.Namespace) -> int:
         write_log(message)
 
     try:
-        return run_async(UpCommand(options, stream, report).run())
+        return run_async(UpCommand(options, print_streaming_line, report).run())
     except LabError as error:
         write_log(str(error))
         raise CommandError(str(error), EXIT_FAILURE) from None
@@ -213,14 +213,14 @@ def node(args: argparse.Namespace) -> int:
 WORKLOADS = ("echo", "unique-ids", "broadcast", "g-set", "g-counter", "pn-counter")
 
 
-def add_maelstrom(commands: Commands) -> None:
+def add_maelstrom_command(commands: Commands) -> None:
     parser = commands.add(
         "maelstrom", maelstrom, "Run a node under Jepsen's Maelstrom test harness"
     )
     parser.add_argument("workload", choices=WORKLOADS, help="Maelstrom workload to serve")
     parser.add_argument(
         "--flush",
-        type=milliseconds,
+        type=parse_milliseconds,
         default=20,
         metavar="MS",
         help="Minimum interval between broadcast batches to one peer, in milliseconds (default: 20)",

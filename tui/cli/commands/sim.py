@@ -9,14 +9,19 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.argument_types import seconds, whole_number, writable_directory, writable_file
+from tui.cli.argument_types import (
+    parse_output_directory,
+    parse_seconds,
+    whole_number,
+    writable_file,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
     JSON_HELP,
-    add_appearance,
-    add_serve,
+    add_appearance_options,
+    add_serve_options,
     appearance_from_args,
     create_browser_page,
     serve_errors_as_command_errors,
@@ -89,7 +94,7 @@ def add(commands: Commands) -> None:
     )
     add(
         "--seeds",
-        type=seed_range,
+        type=parse_seed_range,
         metavar="A..B",
         help="Run every seed from A to B and print a summary (requires --check)",
     )
@@ -101,7 +106,7 @@ def add(commands: Commands) -> None:
     )
     add(
         "--rooms",
-        type=room_count,
+        type=parse_room_count,
         metavar="N",
         help="Number of rooms (stateful actors) to open (default: 8, or a random number up to 60 with --check)",
     )
@@ -113,20 +118,20 @@ def add(commands: Commands) -> None:
     )
     add(
         "--for",
-        type=seconds,
+        type=parse_seconds,
         dest="lasting",
         metavar="SECONDS",
         help="Duration of the fault schedule or the recording, in simulated seconds (default: 600, or 60 with --check or --record)",
     )
     add(
         "--speed",
-        type=speed,
+        type=parse_speed,
         default=1.0,
         metavar="FACTOR",
         help="Simulation speed relative to real time, from 0.1 to 100 (default: 1)",
     )
     add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
-    add_serve(command)
+    add_serve_options(command)
     add(
         "--record",
         type=Path,
@@ -147,7 +152,7 @@ def add(commands: Commands) -> None:
         "--episodes",
         "--only",
         dest="only",
-        type=numbers,
+        type=parse_episode_numbers,
         metavar="I,J",
         help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
     )
@@ -158,7 +163,7 @@ def add(commands: Commands) -> None:
     )
     add(
         "--jobs",
-        type=jobs,
+        type=parse_worker_count,
         default=0,
         metavar="N",
         help="Number of worker processes for --seeds (default: the number of CPUs)",
@@ -169,16 +174,16 @@ def add(commands: Commands) -> None:
         help="Do not search for a smaller set of faults that reproduces a failure",
     )
     add("--json", action="store_true", help=f"{JSON_HELP} (requires --check)")
-    _add_files(command)
-    add_appearance(command)
+    _add_output_file_options(command)
+    add_appearance_options(command)
 
 
-def _add_files(command: Parser) -> None:
+def _add_output_file_options(command: Parser) -> None:
     for name, type_, metavar, text in (
         ("--history", writable_file, "FILE", "Write the history of client operations to FILE"),
         (
             "--elle",
-            writable_directory,
+            parse_output_directory,
             "DIR",
             "Write the history of client operations to DIR, in the format of Jepsen's elle-cli",
         ),
@@ -212,7 +217,7 @@ def parse_seed(text: str) -> int:
     return seed
 
 
-def seed_range(text: str) -> range:
+def parse_seed_range(text: str) -> range:
     """Parse an inclusive range of seeds, written as A..B."""
     match = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
     if match is None or not 0 <= int(match[2]) - int(match[1]) < SEEDS_MAX:
@@ -230,24 +235,24 @@ def parse_cluster_size(text: str) -> int:
     )
 
 
-def room_count(text: str) -> int:
+def parse_room_count(text: str) -> int:
     """Parse the number of simulated rooms."""
     return whole_number(text, 0, ROOMS_MAX, "number of rooms", f"between 0 and {ROOMS_MAX:,}")
 
 
-def speed(text: str) -> float:
+def parse_speed(text: str) -> float:
     """Parse the simulation speed, in simulated seconds per real second."""
     if re.fullmatch(r"\d{1,3}(\.\d{1,3})?", text) is None or not 0.1 <= float(text) <= 100:
         raise argparse.ArgumentTypeError(f"invalid speed {text!r}: must be between 0.1 and 100")
     return float(text)
 
 
-def jobs(text: str) -> int:
+def parse_worker_count(text: str) -> int:
     """Parse the number of worker processes."""
     return whole_number(text, 1, 256, "number of processes", "between 1 and 256")
 
 
-def numbers(text: str) -> tuple[int, ...]:
+def parse_episode_numbers(text: str) -> tuple[int, ...]:
     """Parse a comma-separated list of numbers that select a simulation's fault episodes. `none`
     gives an empty tuple.
     """
@@ -262,7 +267,7 @@ def numbers(text: str) -> tuple[int, ...]:
 
 def sim(args: argparse.Namespace) -> int:
     if not args.check:
-        return watch(args)
+        return watch_or_record_simulation(args)
     if args.record is not None or args.do is not None or args.architecture is not None:
         message = "--check cannot be used with --record, --inject or --architecture"
         raise CommandError(message, EXIT_USAGE)
@@ -273,23 +278,23 @@ def sim(args: argparse.Namespace) -> int:
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
         message = "--seeds cannot be used with --seed, --episodes, --history, --elle or --shiviz"
         raise CommandError(message, EXIT_USAGE)
-    from tui.cli.commands.sim_check import TrialOutput, sweep, trial
+    from tui.cli.commands.sim_check import TrialOutput, check_seed, check_seeds
 
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:
-        orders = [_order(args, seed) for seed in args.seeds]
-        fine = sweep(output, orders, jobs=args.jobs, check_determinism=not args.once)
+        orders = [_build_trial_spec(args, seed) for seed in args.seeds]
+        fine = check_seeds(output, orders, jobs=args.jobs, check_determinism=not args.once)
         return EXIT_OK if fine else EXIT_FAILURE
     from tui.cli.commands.run import fresh_seed
 
-    order = _order(args, args.seed if args.seed is not None else fresh_seed())
-    fine = trial(
+    order = _build_trial_spec(args, args.seed if args.seed is not None else fresh_seed())
+    fine = check_seed(
         output, order, check_determinism=not args.once, shrink=not args.no_shrink, files=files
     )
     return EXIT_OK if fine else EXIT_FAILURE
 
 
-def watch(args: argparse.Namespace) -> int:
+def watch_or_record_simulation(args: argparse.Namespace) -> int:
     is_check = args.seeds is not None or args.only is not None or args.json
     if is_check or any((args.history, args.elle, args.shiviz)):
         raise CommandError(
@@ -338,7 +343,7 @@ def watch(args: argparse.Namespace) -> int:
         raise CommandError(str(error), EXIT_FAILURE) from None
 
 
-def _order(args: argparse.Namespace, seed: int) -> TrialOrder:
+def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialOrder:
     from cluster.sim.trial import TrialOrder as Order
 
     lasting_us = int((args.lasting or 60.0) * 1_000_000)

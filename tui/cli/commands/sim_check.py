@@ -17,12 +17,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.exports import elle_files, shiviz_log
+from cluster.analysis.exports import export_elle_files, format_shiviz_log
 from cluster.config import SECOND
 from cluster.facts import Fact, MessageReceived, MessageSent
 from cluster.sim.clients.keys import history_rows, jepsen_history
 from cluster.sim.options import REPORTED_FAILURE_NODES, WorldOptions
-from cluster.sim.schedules import draw_episodes
+from cluster.sim.schedules import generate_faults
 from cluster.sim.trial import (
     HASH_SEEDS,
     Result,
@@ -34,20 +34,20 @@ from cluster.sim.trial import (
     execute_trial_order,
     first_difference,
     options_of,
-    trial_worker,
+    start_trial_worker,
 )
 from tui.cli.commands.sim import OutputFiles
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
 from tui.cli.output import show, warn
 from tui.cli.text.sim_check import (
     command,
-    difference_lines,
     failure_reason,
+    format_run_difference,
     summary_line,
     trace_lines,
     trial_document,
 )
-from tui.dashboard.saving import replace_text
+from tui.dashboard.saving import overwrite_text_file
 from tui.terminal import can_draw
 
 TRACED_PER_S: Final = 20
@@ -60,19 +60,19 @@ FACTS_MAX: Final = 40_000
 
 def _save(file: Path, text: str) -> None:
     try:
-        replace_text(file, text)
+        overwrite_text_file(file, text)
     except OSError as error:
         raise CommandError(f"{file}: {error.strerror or error}", EXIT_FAILURE) from None
 
 
-def write_histories(folder: str, simulation: Trial) -> list[str]:
+def write_elle_histories(folder: str, simulation: Trial) -> list[str]:
     """Export a simulation's operations for the elle-cli consistency checker, with one file per
     model. Return lines of text that describe the files.
     """
     directory = Path(folder)
     directory.mkdir(parents=True, exist_ok=True)
     lines: list[str] = []
-    for export in elle_files(jepsen_history(simulation.history)):
+    for export in export_elle_files(jepsen_history(simulation.history)):
         _save(directory / export.name, export.text)
         omitted = (
             f", {export.left_out:,} omitted because the model cannot express them"
@@ -88,7 +88,7 @@ def write_histories(folder: str, simulation: Trial) -> list[str]:
     ]
 
 
-def write_trace(path: str, options: WorldOptions) -> list[str]:
+def write_shiviz_trace(path: str, options: WorldOptions) -> list[str]:
     """Write the messages of a simulation as a ShiViz log, and return the lines that describe the
     file.
 
@@ -108,7 +108,7 @@ def write_trace(path: str, options: WorldOptions) -> list[str]:
 
     rerun.world.watchers.append(on_fact)
     rerun.run()
-    _save(Path(path), shiviz_log(facts))
+    _save(Path(path), format_shiviz_log(facts))
     return [f"{path}: {len(facts):,} send and receive events for ShiViz"]
 
 
@@ -129,12 +129,12 @@ class TrialOutput:
         self._is_progress_visible = False
 
     def print_lines(self, *lines: str) -> None:
-        self._clear()
+        self._clear_progress()
         for line in lines:
             (warn if self.json else show)(line)
 
-    def document(self, document: dict[str, Any]) -> None:
-        self._clear()
+    def print_json(self, document: dict[str, Any]) -> None:
+        self._clear_progress()
         if self.json:
             show(json.dumps(document, indent=2))
 
@@ -152,7 +152,7 @@ class TrialOutput:
         else:
             warn(line)
 
-    def _clear(self) -> None:
+    def _clear_progress(self) -> None:
         if self._is_progress_visible:
             self._is_progress_visible = False
             print("\r\x1b[K", end="", file=sys.stderr, flush=True)
@@ -161,22 +161,22 @@ class TrialOutput:
 # --- A single seed -------------------------------------------------------------------------------
 
 
-def trial(
+def check_seed(
     output: TrialOutput,
-    order: TrialOrder,
+    spec: TrialOrder,
     *,
     check_determinism: bool,
     shrink: bool,
     files: OutputFiles,
 ) -> bool:
     """Simulate one seed and check its invariants. Return whether all checks passed."""
-    options = options_of(order)
+    options = options_of(spec)
     _check_episode_numbers(options)
-    output.print_lines(*options.lines(), f"{len(draw_episodes(options))} fault episodes")
-    worker = trial_worker(HASH_SEEDS[0]) if check_determinism else None
+    output.print_lines(*options.lines(), f"{len(generate_faults(options))} fault episodes")
+    worker = start_trial_worker(HASH_SEEDS[0]) if check_determinism else None
     try:
         if worker is not None:
-            worker.send(order)
+            worker.send(spec)
         started_at = time.monotonic()
         simulation = Trial(options)
 
@@ -192,22 +192,22 @@ def trial(
         if worker is not None:
             output.progress("repeating the seed in another process")
             difference = first_difference(
-                order, local_result, worker.receive(), (execute_trial_order, worker.request)
+                spec, local_result, worker.receive(), (execute_trial_order, worker.request)
             )
     finally:
         if worker is not None:
             worker.stop()
     output.print_lines(summary_line(result, took_s))
     if files.elle:
-        output.print_lines(*write_histories(files.elle, simulation))
+        output.print_lines(*write_elle_histories(files.elle, simulation))
     if files.shiviz:
-        output.print_lines(*write_trace(files.shiviz, options))
+        output.print_lines(*write_shiviz_trace(files.shiviz, options))
     if difference is not None:
-        output.print_lines(*difference_lines(difference, command(output.prog, order)))
-    shortest = (order, result)
+        output.print_lines(*format_run_difference(difference, command(output.prog, spec)))
+    shortest = (spec, result)
     if result.broken is not None:
-        shortest = _report_failure(output, order, result, shrink=shrink)
-    output.document(trial_document(output.prog, result, took_s, difference, shortest))
+        shortest = _report_failure(output, spec, result, shrink=shrink)
+    output.print_json(trial_document(output.prog, result, took_s, difference, shortest))
     return result.broken is None and difference is None
 
 
@@ -217,7 +217,7 @@ def _check_episode_numbers(options: WorldOptions) -> None:
     """
     if options.only is None:
         return
-    episode_count = len(draw_episodes(replace(options, only=None)))
+    episode_count = len(generate_faults(replace(options, only=None)))
     absent = [number for number in options.only if not 1 <= number <= episode_count]
     if absent:
         valid_range = (
@@ -238,7 +238,7 @@ def _write_history(path: str, simulation: Trial) -> None:
 
 
 def _report_failure(
-    output: TrialOutput, order: TrialOrder, result: Result, *, shrink: bool
+    output: TrialOutput, spec: TrialOrder, result: Result, *, shrink: bool
 ) -> tuple[TrialOrder, Result]:
     broken = result.broken
     assert broken is not None
@@ -252,28 +252,28 @@ def _report_failure(
                 f"episodes in {span:g} s"
             )
 
-        search = Shrink(order, result, lambda tried: execute_trial_order(tried).result, on_better)
-        order, result = search.search()
-        order = replace(order, nodes=result.options.nodes, rooms=result.options.rooms.count)
+        search = Shrink(spec, result, lambda tried: execute_trial_order(tried).result, on_better)
+        spec, result = search.search()
+        spec = replace(spec, nodes=result.options.nodes, rooms=result.options.rooms.count)
         output.print_lines("", f"shortest failing run found in {search.tries} attempts:")
-    output.print_lines(*trace_lines(result), "", f"to reproduce: {command(output.prog, order)}")
-    return order, result
+    output.print_lines(*trace_lines(result), "", f"to reproduce: {command(output.prog, spec)}")
+    return spec, result
 
 
 # --- Multiple seeds ------------------------------------------------------------------------------
 
 
-def sweep(
-    output: TrialOutput, orders: list[TrialOrder], *, jobs: int, check_determinism: bool
+def check_seeds(
+    output: TrialOutput, specs: list[TrialOrder], *, jobs: int, check_determinism: bool
 ) -> bool:
     """Simulate many seeds, continuing after failures, and list the seeds that failed. Return
     whether all seeds passed.
 
     On Ctrl-C, print the progress and the failures so far, and then raise `KeyboardInterrupt`.
     """
-    first = orders[0]
+    first = specs[0]
     count = jobs or os.cpu_count() or 1
-    seeds = f"seeds {first.seed}..{orders[-1].seed}"
+    seeds = f"seeds {first.seed}..{specs[-1].seed}"
     each = "each twice under different hash seeds" if check_determinism else "each once"
     size = first.nodes or REPORTED_FAILURE_NODES.get(first.faults)
     default_size = "3 or 5" if first.faults == "voters" else "5 to 9"
@@ -287,7 +287,7 @@ def sweep(
             f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes"
         )
         with Sweep(count, twice=check_determinism) as workers:
-            for order, answer, difference in workers.play(orders):
+            for order, answer, difference in workers.play(specs):
                 done += 1
                 messages += answer.result.messages
                 virtual += answer.result.virtual_us
@@ -295,18 +295,18 @@ def sweep(
                     command_line = command(output.prog, order)
                     failures.append({"seed": order.seed, "why": reason, "command": command_line})
                     output.print_lines(f"seed {order.seed} failed ({reason})", f"  {command_line}")
-                output.progress(f"{done} of {len(orders)} seeds, {len(failures)} failed")
+                output.progress(f"{done} of {len(specs)} seeds, {len(failures)} failed")
     except KeyboardInterrupt:
         interrupted = True
     took_s = time.monotonic() - started_at
     if interrupted and failures:
         output.print_lines("failed so far:", *(f"  {each['command']}" for each in failures))
-    completed = f"interrupted after {done} of {len(orders)}" if interrupted else f"{done}"
+    completed = f"interrupted after {done} of {len(specs)}" if interrupted else f"{done}"
     output.print_lines(
         f"{completed} seeds, {len(failures)} failed; {virtual / SECOND:,.0f} virtual s in "
         f"{took_s:.1f} s, {messages:,} messages"
     )
-    output.document(
+    output.print_json(
         {
             "fine": not failures and not interrupted,
             "interrupted": interrupted,

@@ -12,12 +12,12 @@ import shlex
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from tui.cli.argument_types import seconds
+from tui.cli.argument_types import parse_seconds
 from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive.commands import ManualFault, Setup, WatchAnswer
+    from cluster.sim.interactive.commands import ManualFault, Setup, WatchResponse
     from cluster.sim.interactive.session import WatchSession
     from tui.recording.writer import Recorder
 
@@ -48,7 +48,7 @@ def planned_faults(fault_arguments: list[list[str]] | None, duration_us: int) ->
     for arguments in fault_arguments or []:
         time_text, _, text = " ".join(arguments).strip().partition(" ")
         try:
-            at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(seconds(time_text) * 1e6)
+            at_us = 0 if re.fullmatch(r"0+s?", time_text) else round(parse_seconds(time_text) * 1e6)
         except argparse.ArgumentTypeError:
             message = f"--inject {time_text} {text}".rstrip()
             raise CommandError(
@@ -95,7 +95,7 @@ def record_simulation(
     except OSError as error:
         raise write_error(path, recorder, error, prog) from None
     except KeyboardInterrupt:
-        if recorder.written:
+        if recorder.facts_written:
             summary = progress(recorder, recorder.view.at)
             say(f"{path}: {summary}; interrupted before the end of the simulation")
         elif recorder.file_status == "":
@@ -172,6 +172,6 @@ class _RecordedSimulation:
         else:
             say(f"{planned.at_us / 1e6:g} s  {response.message}")
 
-    def _record_response(self, response: WatchAnswer) -> None:
+    def _record_response(self, response: WatchResponse) -> None:
         self.now = response.now
         self._recorder.observe(response.facts, response.now)

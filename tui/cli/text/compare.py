@@ -18,10 +18,17 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     comparison_violations,
+    format_duration,
     percent,
-    seconds,
 )
-from cluster.experiments.pairs.model import BOUNDS, Figure, Pair, PairClaim, PairRecord, Quoted
+from cluster.experiments.pairs.model import (
+    BOUNDS,
+    AssertionResult,
+    Figure,
+    Pair,
+    PairRecord,
+    ReferenceValue,
+)
 from tui.view.format import number
 
 CHART_WIDTH_RANGE: Final = (16, 72)
@@ -106,26 +113,26 @@ def _wrap(prefix: str, text: str, width: int) -> list[str]:
     return wrap(text, max(width, 40), initial_indent=prefix, subsequent_indent=" " * len(prefix))
 
 
-def _format_row(cells: tuple[str, ...], columns: list[int], *, side_by_side: bool) -> str:
+def _format_row(cells: tuple[str, ...], column_widths: list[int], *, side_by_side: bool) -> str:
     gap = "  " if side_by_side else " "
-    line = gap.join(f"{cell:>{width}}" for cell, width in zip(cells, columns, strict=True))
+    line = gap.join(f"{cell:>{width}}" for cell, width in zip(cells, column_widths, strict=True))
     return gap + line if side_by_side else line
 
 
-def _metric_cells(row: ArchitectureResult) -> tuple[str, ...]:
-    measures = row.measures
+def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
+    measures = result.measures
     lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
     if measures.unread:
         lost += f" +{measures.unread:,}?"
     return (
         share(measures.total),
-        share(row.during),
-        seconds(measures.longest_outage.us),
+        share(result.during),
+        format_duration(measures.longest_outage.us),
         lost,
         f"{measures.stale_count:,}",
-        seconds(measures.dual_master_us) if row.reigns else "-",
-        percent(row.moved_share),
-        row.single.answer,
+        format_duration(measures.dual_master_us) if result.reigns else "-",
+        percent(result.moved_share),
+        result.single.answer,
     )
 
 
@@ -133,17 +140,17 @@ def share(bucket: OutcomeCounts) -> str:
     return "-" if bucket.share is None else percent(bucket.share)
 
 
-def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, cells: int) -> str:
+def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, width: int) -> str:
     """Return a bar chart of availability over time, with one character per equal interval."""
-    tried, ok = [0] * cells, [0] * cells
+    tried, ok = [0] * width, [0] * width
     for bucket in buckets:
-        cell = min(max(bucket.began * cells // duration_us, 0), cells - 1)
-        tried[cell] += bucket.tried
+        cell = min(max(bucket.began * width // duration_us, 0), width - 1)
+        tried[cell] += bucket.attempted_count
         ok[cell] += bucket.ok
-    return "".join(map(_cell, tried, ok))
+    return "".join(map(_availability_glyph, tried, ok))
 
 
-def _cell(attempted: int, ok: int) -> str:
+def _availability_glyph(attempted: int, ok: int) -> str:
     if not attempted:
         return NO_REQUESTS
     if not ok:
@@ -153,11 +160,11 @@ def _cell(attempted: int, ok: int) -> str:
     return LEVELS[-1 if ok == attempted else level]
 
 
-def _axis(comparison: Comparison, cells: int) -> str:
+def _axis(comparison: Comparison, width: int) -> str:
     """Return the time axis, with ▼ where a fault starts and ▲ where it ends."""
-    axis = [" "] * cells
+    axis = [" "] * width
     for mark in comparison.marks:
-        cell = min(mark.at_us * cells // comparison.lasting_us, cells - 1)
+        cell = min(mark.at_us * width // comparison.lasting_us, width - 1)
         axis[cell] = "▼" if mark.harm else "▲"
     return "".join(axis)
 
@@ -165,7 +172,7 @@ def _axis(comparison: Comparison, cells: int) -> str:
 # --- JSON output ---------------------------------------------------------------------------------
 
 
-def document(comparisons: list[Comparison]) -> dict[str, Any]:
+def comparisons_json(comparisons: list[Comparison]) -> dict[str, Any]:
     """Return the JSON document for all comparisons. Times are in seconds since the workload
     started.
     """
@@ -175,11 +182,11 @@ def document(comparisons: list[Comparison]) -> dict[str, Any]:
     return {
         "fine": not violations,
         "broken": violations,
-        "schedules": [_comparison(comparison) for comparison in comparisons],
+        "schedules": [_comparison_json(comparison) for comparison in comparisons],
     }
 
 
-def _comparison(comparison: Comparison) -> dict[str, Any]:
+def _comparison_json(comparison: Comparison) -> dict[str, Any]:
     return {
         "schedule": comparison.schedule,
         "about": comparison.about,
@@ -193,19 +200,19 @@ def _comparison(comparison: Comparison) -> dict[str, Any]:
             {"at_s": mark.at_us / SECOND, "text": mark.text, "begins": mark.harm}
             for mark in comparison.marks
         ],
-        "architectures": [_row(row) for row in comparison.rows],
+        "architectures": [_architecture_json(row) for row in comparison.rows],
     }
 
 
-def _row(row: ArchitectureResult) -> dict[str, Any]:
+def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
     measures = row.measures
     outage = measures.longest_outage
     return {
         "architecture": row.architecture,
         "master": row.master,
         "verdict": row.verdict,
-        "answered": _counts(measures.total),
-        "answered_meanwhile": _counts(row.during),
+        "answered": _outcome_counts_json(measures.total),
+        "answered_meanwhile": _outcome_counts_json(row.during),
         "longest_outage_s": outage.us / SECOND,
         "longest_outage_began_s": outage.began / SECOND,
         "writes_acknowledged": measures.acknowledged,
@@ -244,10 +251,10 @@ def _row(row: ArchitectureResult) -> dict[str, Any]:
     }
 
 
-def _counts(bucket: OutcomeCounts) -> dict[str, Any]:
+def _outcome_counts_json(bucket: OutcomeCounts) -> dict[str, Any]:
     success_rate = bucket.share
     return {
-        "tried": bucket.tried,
+        "tried": bucket.attempted_count,
         "ok": bucket.ok,
         "failed": bucket.failed,
         "maybe": bucket.maybe,
@@ -267,7 +274,7 @@ def pair_list_text(pairs: list[Pair]) -> list[str]:
     return lines
 
 
-def pair_text(record: PairRecord) -> list[str]:
+def format_experiment(record: PairRecord) -> list[str]:
     passed = sum(claim.held for claim in record.claims)
     verdict = (
         "all checks passed" if record.passed else f"{passed} of {len(record.claims)} checks passed"
@@ -283,16 +290,16 @@ def pair_text(record: PairRecord) -> list[str]:
             for step in record.steps
         ),
         "",
-        *_pair_metrics(record),
-        *(line for row in record.quoted for line in _quoted(row)),
+        *_format_experiment_metrics(record),
+        *(line for row in record.quoted for line in _format_cited_metric(row)),
         "",
-        *(line for claim in record.claims for line in _claim(claim)),
+        *(line for claim in record.claims for line in _format_claim(claim)),
         "",
         f"  {verdict}",
     ]
 
 
-def _pair_metrics(record: PairRecord) -> list[str]:
+def _format_experiment_metrics(record: PairRecord) -> list[str]:
     """Format the metrics of an experiment that compares a wrong design with a right one. Metrics
     that exist for both designs come first, and are drawn as pairs of bars.
     """
@@ -306,8 +313,8 @@ def _pair_metrics(record: PairRecord) -> list[str]:
             maximum = max(figure.value, other.value)
             lines += [
                 f"  {figure.name}",
-                _bar("wrong", figure, maximum),
-                _bar("right", other, maximum),
+                _format_metric_bar("wrong", figure, maximum),
+                _format_metric_bar("right", other, maximum),
             ]
     for variant, figures in (("wrong", record.wrong), ("right", record.right)):
         lines += [
@@ -318,27 +325,27 @@ def _pair_metrics(record: PairRecord) -> list[str]:
     return lines
 
 
-def _bar(variant: str, figure: Figure, maximum: float) -> str:
-    cells = round(BAR * figure.value / maximum) if maximum > 0 else 0
-    if figure.value > 0:
+def _format_metric_bar(variant: str, metric: Figure, maximum: float) -> str:
+    cells = round(BAR * metric.value / maximum) if maximum > 0 else 0
+    if metric.value > 0:
         cells = max(1, cells)
-    return f"    {VARIANT_LABELS[variant]:<5}  {'█' * cells:<{BAR}}  {number(figure.value)} {figure.unit}".rstrip()
+    return f"    {VARIANT_LABELS[variant]:<5}  {'█' * cells:<{BAR}}  {number(metric.value)} {metric.unit}".rstrip()
 
 
-def _claim(claim: PairClaim) -> list[str]:
+def _format_claim(claim: AssertionResult) -> list[str]:
     sign = "✓" if claim.held else "✗ FAILED:"
     bound = f"{BOUNDS[claim.relation]} {number(claim.bound)}"
     measured = f"{number(claim.measured)} {claim.unit}".rstrip()
     return [f"  {sign} {claim.text}", f"      {measured} ({bound}; {claim.of:,} {claim.of_what})"]
 
 
-def _quoted(row: Quoted) -> list[str]:
+def _format_cited_metric(row: ReferenceValue) -> list[str]:
     return [
         f"  not measured here: {row.name}: {row.value}",
         f"      from {row.source}",
     ]
 
 
-def pair_document(records: list[PairRecord]) -> dict[str, Any]:
+def experiments_json(records: list[PairRecord]) -> dict[str, Any]:
     rows = [{**msgspec.to_builtins(record), "fine": record.passed} for record in records]
     return {"fine": all(record.passed for record in records), "pairs": rows}

@@ -41,7 +41,7 @@ def merge_flows(responses: dict[str, dict[str, Any] | None]) -> dict[str, Any]:
         for row in response["stages"]:
             rows[row["flow"], row["stage"], node] = row
     return {
-        "flows": [_flow(latest[name], rows, responses) for name in sorted(latest)],
+        "flows": [_pipeline_json(latest[name], rows, responses) for name in sorted(latest)],
         "silent": [node for node, response in responses.items() if response is None],
     }
 
@@ -51,13 +51,13 @@ def stalled_pipelines(report: dict[str, Any]) -> list[str]:
     return [flow["name"] for flow in report["flows"] if flow["stalled_at"]]
 
 
-def queued_items(report: dict[str, Any], name: str) -> int:
+def count_queued_items(report: dict[str, Any], name: str) -> int:
     """Return the number of items queued in a pipeline, counting only the stages on reachable nodes."""
     matching = [flow for flow in report["flows"] if flow["name"] == name]
     return sum(s["now"]["queue"] for flow in matching for s in flow["stages"] if s["now"])
 
 
-def _flow(
+def _pipeline_json(
     flow: dict[str, Any],
     rows: dict[tuple[str, str, str], dict[str, Any]],
     responses: dict[str, dict[str, Any] | None],

@@ -17,7 +17,7 @@ def _terminal_width() -> int:
     return max(_COLUMN_WIDTH_MIN, get_terminal_size().columns - 1)
 
 
-def fill_to_terminal(text: str, indent: str = "") -> str:
+def wrap_to_terminal(text: str, indent: str = "") -> str:
     """Wrap a paragraph to the width of the terminal, up to a maximum of 79 columns."""
     from textwrap import fill
 
@@ -31,8 +31,8 @@ def format_entry(name: str, description: str, name_width: int) -> str:
     """Format a name and its description as a row of a two-column list."""
     column = 2 + name_width
     if _terminal_width() - column < _COLUMN_WIDTH_MIN:
-        return f"  {name}\n{fill_to_terminal(description, ' ' * 6)}"
-    return f"  {name:<{name_width}}{fill_to_terminal(description, ' ' * column).lstrip()}"
+        return f"  {name}\n{wrap_to_terminal(description, ' ' * 6)}"
+    return f"  {name:<{name_width}}{wrap_to_terminal(description, ' ' * column).lstrip()}"
 
 
 class ExamplesFormatter(argparse.HelpFormatter):
@@ -47,5 +47,5 @@ class ExamplesFormatter(argparse.HelpFormatter):
             rows = [re.split(r" {2,}", example, maxsplit=1) for example in examples]
             name_width = max((len(row[0]) + 2 for row in rows), default=0)
             entries = [format_entry(name, description, name_width) for name, description in rows]
-            blocks.append("\n".join([fill_to_terminal(" ".join(heading.split())), *entries]))
+            blocks.append("\n".join([wrap_to_terminal(" ".join(heading.split())), *entries]))
         return "\n\n".join(blocks)

@@ -15,16 +15,16 @@ from typing import Literal
 
 from msgspec import Struct
 
-from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.analysis.incidents.model import Incident, IncidentStage, MilestoneName, StageName
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
-from tui.cli.cluster_queries import NodeRecords
+from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.layout import clock, table
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import agreement
-from tui.status.text.incident_summary import stage_count, summary, what_happened
+from tui.status.text.incident_summary import format_stage_count, summary, what_happened
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 
@@ -106,11 +106,11 @@ class IncidentsDocument(Struct, frozen=True):
     """
 
 
-def incidents(records: NodeRecords, now: int) -> IncidentsDocument:
+def incidents(records: FailureHistory, now: int) -> IncidentsDocument:
     """Build the document for `incidents --json` from the nodes' event history."""
     log = IncidentLog()
     for fact in records.facts:
-        log = advance(log, fact)
+        log = update_incident_log(log, fact)
     view = fold(ClusterView(), [f for f in records.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, agreement(view, now), now)
     documents = [
@@ -140,7 +140,7 @@ def _incident(incident: Incident, now: int) -> IncidentDocument:
         false_alarm=incident.false_alarm,
         interrupted=incident.interrupted,
         confirmed=incident.confirmed,
-        stages=[_stage(stage, now) for stage in incident.stages],
+        stages=[_stage_document(stage, now) for stage in incident.stages],
         milestones=[
             MilestoneDocument(m.name, m.at, m.witness, m.causes, m.count)
             for m in incident.milestones
@@ -148,10 +148,10 @@ def _incident(incident: Incident, now: int) -> IncidentDocument:
     )
 
 
-def _stage(stage: IncidentStage, now: int) -> StageDocument:
+def _stage_document(stage: IncidentStage, now: int) -> StageDocument:
     return StageDocument(
         name=stage.name,
-        state=_state(stage),
+        state=_stage_state(stage),
         began=stage.began,
         ended=stage.ended,
         took_us=(stage.ended or max(now, stage.began)) - stage.began if stage.began else 0,
@@ -163,7 +163,7 @@ def _stage(stage: IncidentStage, now: int) -> StageDocument:
     )
 
 
-def _state(stage: IncidentStage) -> State:
+def _stage_state(stage: IncidentStage) -> State:
     if stage.skipped:
         return "skipped"
     if stage.ended:
@@ -249,7 +249,7 @@ def _stage_details(stage: StageDocument) -> str:
         return waiting if stage.state == "open" or stage.waiting_on else ""
     parts = [_format_causes(stage.causes)]
     if stage.count:
-        parts.append(stage_count(IncidentStage(stage.name, count=stage.count)))
+        parts.append(format_stage_count(IncidentStage(stage.name, count=stage.count)))
     if stage.state == "overtaken":
         parts.append("overtaken")
     return ", ".join(part for part in parts if part)

@@ -36,7 +36,7 @@ def kv_json(response: KvResponse) -> str:
     return json.dumps(document)
 
 
-def kv_value(response: KvResponse, *, for_terminal: bool) -> bytes:
+def kv_stdout_bytes(response: KvResponse, *, for_terminal: bool) -> bytes:
     """Return the bytes to write to standard output.
 
     If `for_terminal` is true, the output is for a terminal, so control characters are escaped and a
@@ -63,7 +63,7 @@ def _sibling_line(sibling: dict[str, Any]) -> str:
     return f"{at:%Y-%m-%d %H:%M:%S}  {sibling['replica']}  {text}\n"
 
 
-def kv_notes(
+def kv_stderr_lines(
     response: KvResponse, prog: str = "masterless", key: str = "KEY", address: str = "ADDRESS"
 ) -> list[str]:
     """Return the lines for standard error: the quorum details, the causal context and advice on

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from tui.view.text_width import pad, text_width
+from tui.view.text_width import pad_to_width, text_width
 
 _WORD: Final = re.compile(r"\S*`[^`]*`\S*|\S+")
 """Matches a word, or a command in backticks."""
@@ -33,7 +33,7 @@ def table(rows: Sequence[Sequence[str]]) -> list[str]:
         return []
     widths = [max(text_width(row[i]) for row in rows) for i in range(len(rows[0]))]
     return [
-        "  ".join(pad(cell, w) for cell, w in zip(row, widths, strict=True)).rstrip()
+        "  ".join(pad_to_width(cell, w) for cell, w in zip(row, widths, strict=True)).rstrip()
         for row in rows
     ]
 

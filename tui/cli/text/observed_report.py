@@ -15,15 +15,15 @@ from cluster.values.observed import NodeRecovery, ObservedGroup, ObservedRing, S
 from tui.status.state.observed import (
     NOT_INSPECTED,
     agreement_text,
-    availability,
     count_of,
+    list_named_processes,
     percent,
     plural,
-    process_list,
+    ring_availability,
 )
 from tui.view.format import counted, joined, size
 from tui.view.model import ClusterView
-from tui.view.ring_ranges import differing_fraction, shares
+from tui.view.ring_ranges import differing_fraction, ownership_fractions
 
 LINES_MAX: Final = 8
 """Maximum number of lines that `status` prints for each topic."""
@@ -139,7 +139,7 @@ def group_status(group: ObservedGroup) -> GroupStatus:
 
 def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingStatus:
     layout, terms = ring.layout, ring.layout.terms
-    state = availability(view, now, layout)
+    state = ring_availability(view, now, layout)
     parts = [
         f"{count_of(len(layout.ends), terms.range)} with {count_of(layout.replicas, terms.replica)} each",
         agreement_text(ring) if state.is_known else NOT_INSPECTED,
@@ -159,7 +159,7 @@ def ring_status(view: ClusterView, now: int, ring: ObservedRing) -> NamedRingSta
         ranges=len(layout.ends),
         replicas=layout.replicas,
         quorum=layout.quorum or None,
-        shares=shares(layout),
+        shares=ownership_fractions(layout),
         agree=ring.agreed,
         differences={
             name: fraction
@@ -192,7 +192,7 @@ def link_statuses(view: ClusterView) -> list[LinkStatus]:
 
 
 def process_statuses(view: ClusterView, now: int) -> list[NamedProcessStatus]:
-    listing = process_list(view, now)
+    listing = list_named_processes(view, now)
     return [
         NamedProcessStatus(
             p.registry, p.name, p.node, p.process, p.restarted_by,
@@ -214,14 +214,14 @@ def recovery_status(recovery: NodeRecovery) -> RecoveryStatus:
 # --- text ------------------------------------------------------------------------------------------
 
 
-def truncate_lines(lines: list[str], noun: str, command: str) -> list[str]:
-    """Truncate a long list to `LINES_MAX` lines, and append a note that `command` lists the rest. A
+def truncate_lines(lines: list[str], item_name: str, list_command: str) -> list[str]:
+    """Truncate a long list to `LINES_MAX` lines, and append a note that `list_command` lists the rest. A
     list that exceeds the limit by only one line is returned unchanged.
     """
     if len(lines) <= LINES_MAX + 1:
         return lines
-    rest = counted(len(lines) - LINES_MAX, f"more {noun}")
-    return [*lines[:LINES_MAX], f"{rest}; `{command}` lists them"]
+    rest = counted(len(lines) - LINES_MAX, f"more {item_name}")
+    return [*lines[:LINES_MAX], f"{rest}; `{list_command}` lists them"]
 
 
 def group_line(group: GroupStatus) -> str:

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.config import RingConfig
-from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan
+from cluster.store.ring import PlanError, Ring, RingPlan, build_ring, plan_ring_change
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import table
@@ -24,7 +24,7 @@ ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT
 SLACK: Final = RingConfig().load_slack
 
 
-def plan_for(
+def plan_rebalance(
     view: ClusterView, now: int, joins: tuple[NodeId, ...], drains: tuple[NodeId, ...]
 ) -> RingPlan:
     """Calculate how data would move if the nodes in `joins` joined and the nodes in `drains` gave
@@ -45,7 +45,7 @@ def plan_for(
     quorum = max(node.write_quorum for node in view.nodes.values())
     replicas = max(current_ring.replicas, 2 * quorum - 1)
     ring = build_ring(current_ring.members, current_ring.partitions, replicas, SLACK)
-    if ring.digest != current_ring.digest or _indexes(ring) != current_ring.owners:
+    if ring.digest != current_ring.digest or _owner_indexes(ring) != current_ring.owners:
         raise PlanError(
             "this command and the nodes calculate partition owners differently. Use the same "
             "version as the nodes."
@@ -55,10 +55,10 @@ def plan_for(
         for partition, count in enumerate(node.keys_by_partition):
             if node.name in ring.owners[partition]:
                 keys[partition] = max(keys.get(partition, 0), count)
-    return plan(ring, joins, drains, replicas, SLACK, keys)
+    return plan_ring_change(ring, joins, drains, replicas, SLACK, keys)
 
 
-def _indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
+def _owner_indexes(ring: Ring) -> tuple[tuple[int, ...], ...]:
     index = {name: i for i, name in enumerate(ring.members)}
     return tuple(tuple(index[owner] for owner in owners) for owners in ring.owners)
 
@@ -98,11 +98,11 @@ def plan_text(plan: RingPlan) -> list[str]:
     return lines
 
 
-def _verb(names: tuple[NodeId, ...], verb: str) -> str:
-    return verb + ("s" if len(names) == 1 else "")
+def _verb(subjects: tuple[NodeId, ...], verb: str) -> str:
+    return verb + ("s" if len(subjects) == 1 else "")
 
 
-def forget_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:
+def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:
     """Return a JSON document that describes what would happen if the given nodes were removed
     permanently. Raises `PlanError` if they can't be removed.
     """
@@ -124,7 +124,7 @@ def forget_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> di
     if ring is None:
         raise PlanError("no node has reported its hash ring yet")
     on_ring = tuple(name for name in names if name in ring.members)
-    moves = plan_for(view, now, (), on_ring) if on_ring else None
+    moves = plan_rebalance(view, now, (), on_ring) if on_ring else None
     quorum = max(node.write_quorum for node in view.nodes.values())
     enough = ring.replicas - quorum + 1
     gone = {ring.members.index(name) for name in on_ring}
@@ -143,7 +143,7 @@ def forget_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> di
     }
 
 
-def forget_preview_text(preview: dict[str, Any]) -> list[str]:
+def format_removal_preview(preview: dict[str, Any]) -> list[str]:
     """Describe which data would move, and which might be lost, if nodes were removed permanently."""
     names = joined(preview["nodes"], len(preview["nodes"]))
     lost, behind = len(preview["without_owner"]), len(preview["maybe_behind"])
@@ -193,15 +193,15 @@ def transfers(view: ClusterView, now: int) -> list[dict[str, Any]]:
             "partitions": list(node.receiving_partitions),
             "waiting_on": node.waiting_on,
             "hints": {depth.target: depth.count for depth in node.hints},
-            "transfers": [_row(node.transfers[p]) for p in sorted(node.transfers)],
-            "drain": _drain(node.drain),
+            "transfers": [_transfer_json(node.transfers[p]) for p in sorted(node.transfers)],
+            "drain": _drain_json(node.drain),
         }
         for node in view.nodes.values()
         if node.receiving or node.hints or node.transfers or node.drain
     ]
 
 
-def _row(row: TransferRow) -> dict[str, Any]:
+def _transfer_json(row: TransferRow) -> dict[str, Any]:
     return {
         "partition": row.partition,
         "state": row.state,
@@ -216,7 +216,7 @@ def _row(row: TransferRow) -> dict[str, Any]:
     }
 
 
-def _drain(row: DrainRow | None) -> dict[str, Any] | None:
+def _drain_json(row: DrainRow | None) -> dict[str, Any] | None:
     if row is None:
         return None
     return {

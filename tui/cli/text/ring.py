@@ -19,21 +19,21 @@ from tui.status.state.coverage import (
     common_ring,
 )
 from tui.status.state.observed import (
-    availability,
     format_position,
     key_problem,
     percent,
     place_key,
     plural,
     range_bounds,
+    ring_availability,
 )
 from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
-from tui.view.ring_ranges import owners_of, range_counts
+from tui.view.ring_ranges import owners_of, range_counts_by_node
 
 
-def chosen_rings(view: ClusterView, name: str | None) -> list[ObservedRing]:
+def rings_named(view: ClusterView, name: str | None) -> list[ObservedRing]:
     """Return the rings that have the given name, or all rings if `name` is None. Raise CommandError
     if no ring matches.
     """
@@ -60,7 +60,7 @@ def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -
     location on each ring. Otherwise, include each ring's exact ranges.
     """
     rings: list[dict[str, Any]] = []
-    chosen = chosen_rings(view, name)
+    chosen = rings_named(view, name)
     check_key(view, chosen, key)
     for ring in chosen:
         layout, entry = ring.layout, asdict(ring_status(view, now, ring))
@@ -88,17 +88,17 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
     selects a ring, also list that ring's ranges.
     """
     lines: list[str] = []
-    chosen = chosen_rings(view, name)
+    chosen = rings_named(view, name)
     check_key(view, chosen, key)
     for ring in chosen:
         status, layout = ring_status(view, now, ring), ring.layout
-        state = availability(view, now, layout)
+        state = ring_availability(view, now, layout)
         down = frozenset[NodeId]() if state.side else state.down  # Each side has its own owners.
         lines += [*([""] if lines else []), ring_line(status, name)]
         if key is not None:
             lines.append(_key_line(view, ring, key, down))
             continue
-        counts = range_counts(layout)
+        counts = range_counts_by_node(layout)
         rows = [["member", "owns", plural(layout.terms.range), "view of the ring"]]
         for member in dict.fromkeys((*layout.members, *status.differences, *ring.missing_on)):
             share = percent(status.shares.get(member, 0.0), 1)

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 import msgspec
 from msgspec import Struct
 
-from cluster.api.routes_rooms import RoomShown, RoomsShown, TokenShown
+from cluster.api.routes_rooms import FencingTokenJson, RoomJson, RoomsShown
 from cluster.input_limits import parse_json
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
@@ -73,7 +73,7 @@ class RoomsReport(Struct, frozen=True):
     `fine`, although they might also still be running rooms.
     """
     nodes: list[NodeRooms]
-    rooms: list[RoomShown]
+    rooms: list[RoomJson]
     digest: str
     """Digest of the name, node and fencing token of every room."""
 
@@ -138,7 +138,7 @@ def rooms(
             or blocked
             or listing.silent
             or listing.unasked
-            or _find_unrunnable(listing)
+            or _find_unrunnable_rooms(listing)
         ),
         names=names,
         twice=duplicates,
@@ -157,7 +157,7 @@ def rooms(
     )
 
 
-def _find_unrunnable(listing: RoomsShown) -> list[str]:
+def _find_unrunnable_rooms(listing: RoomsShown) -> list[str]:
     """Return the rooms that can't run, because their node doesn't have the room's class or has no
     worker process.
     """
@@ -187,15 +187,19 @@ def _summarize_node(name: str, listing: RoomsShown) -> NodeRooms:
 
 
 def _format_summary(
-    listing: RoomsShown, names: int, duplicates: list[str], failed: list[str], blocked: list[str]
+    listing: RoomsShown,
+    room_count: int,
+    duplicates: list[str],
+    failed: list[str],
+    blocked: list[str],
 ) -> str:
     node_names = {row.node for row in listing.rooms if row.behaviour and row.state != "failed"}
     no_rooms = "No rooms found" if listing.silent or listing.unasked else "No rooms are open"
-    summary = counted(names, "room") if names else no_rooms
+    summary = counted(room_count, "room") if room_count else no_rooms
     if node_names:
         summary += f" on {counted(len(node_names), 'node')}"
     served = {row.room for row in listing.rooms if row.state == "serving"}
-    unrunnable = _find_unrunnable(listing)
+    unrunnable = _find_unrunnable_rooms(listing)
     stopped = {*failed, *unrunnable}
     waiting = len({row.room for row in listing.rooms if row.behaviour} - served - stopped)
     parts: list[str] = []
@@ -215,10 +219,10 @@ def _format_summary(
     if waiting:
         starts = "is starting or moving" if waiting == 1 else "are starting or moving"
         parts.append(f"{waiting:,} {starts}")
-    if names and not parts:
+    if room_count and not parts:
         scope = " on the reachable nodes" if listing.unasked else ""
         parts.append(
-            ("each has exactly one instance" if names > 1 else "it has exactly one instance")
+            ("each has exactly one instance" if room_count > 1 else "it has exactly one instance")
             + scope
         )
     parts += _describe_missing_nodes(listing)
@@ -262,7 +266,7 @@ def rooms_text(report: RoomsReport) -> list[str]:
         [
             row.room,
             row.node,
-            token_text(row.token),
+            format_fencing_token(row.token),
             row.keep or "-",
             _format_state(row),
             str(row.queue),
@@ -278,12 +282,12 @@ def rooms_text(report: RoomsReport) -> list[str]:
     return lines
 
 
-def _format_state(row: RoomShown) -> str:
+def _format_state(row: RoomJson) -> str:
     state = f"{row.state} to {row.to}" if row.to else row.state
     return f"{state}, waiting for replicas" if row.blocked else state
 
 
-def token_text(token: TokenShown) -> str:
+def format_fencing_token(token: FencingTokenJson) -> str:
     """Format a fencing token as its number and node, for example "3 of n2"."""
     return f"{token.number} of {token.node}" if token.number else "none"
 
@@ -322,10 +326,10 @@ def _json_or_text(body: bytes) -> object:
         return body.decode("utf-8", "backslashreplace")
 
 
-def reply_note(reply: RoomReply) -> str:
+def format_reply_outcome(reply: RoomReply) -> str:
     """Return the line for standard error that reports the outcome and the node that ran the room."""
     try:
-        token = token_text(msgspec.json.decode(reply.token, type=TokenShown))
+        token = format_fencing_token(msgspec.json.decode(reply.token, type=FencingTokenJson))
     except UNDECODABLE:
         token = "none"
     outcome = {

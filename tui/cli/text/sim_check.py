@@ -17,7 +17,7 @@ from cluster.sim.trial import (
 from tui.fold.fold import KINDS, describe_fact
 
 
-def summary_line(result: Result, took_s: float) -> str:
+def summary_line(result: Result, elapsed_s: float) -> str:
     check_count = sum(result.checked.values())
     verdict = (
         f"{check_count:,} checks passed" if result.broken is None else "an invariant was violated"
@@ -28,7 +28,7 @@ def summary_line(result: Result, took_s: float) -> str:
         rooms = f"{room_calls['ok']:,} of {sum(room_calls.values()):,} room calls ok, "
     return (
         f"seed {result.options.seed}: {verdict}; {result.virtual_us / SECOND:.1f} virtual s, "
-        f"{result.messages:,} messages, {result.messages / max(took_s, 1e-9):,.0f} messages/s, "
+        f"{result.messages:,} messages, {result.messages / max(elapsed_s, 1e-9):,.0f} messages/s, "
         f"{operations['ok']:,} of {sum(operations.values()):,} operations ok, "
         f"{rooms}digest {result.digest}"
     )
@@ -66,7 +66,7 @@ def _fact_line(fact: Fact) -> str:
     return f"  {(fact.at - START) / SECOND:9.3f}  {fact.node:4} {event.text}" if event else ""
 
 
-def difference_lines(difference: RunDifference, command_line: str) -> list[str]:
+def format_run_difference(difference: RunDifference, command_line: str) -> list[str]:
     return [
         "",
         f"not deterministic: digests {difference.digests[0]} and {difference.digests[1]}; the two "
@@ -80,9 +80,9 @@ def difference_lines(difference: RunDifference, command_line: str) -> list[str]:
 def trial_document(
     prog: str,
     result: Result,
-    took_s: float,
+    elapsed_s: float,
     difference: RunDifference | None,
-    shortest: tuple[TrialOrder, Result],
+    minimal_failure: tuple[TrialOrder, Result],
 ) -> dict[str, Any]:
     broken = result.broken
     return {
@@ -91,9 +91,9 @@ def trial_document(
         "options": result.options.lines(),
         "episodes": [episode.line().strip() for episode in result.episodes],
         "virtual_s": result.virtual_us / SECOND,
-        "seconds": round(took_s, 3),
+        "seconds": round(elapsed_s, 3),
         "messages": result.messages,
-        "messages_per_s": round(result.messages / max(took_s, 1e-9)),
+        "messages_per_s": round(result.messages / max(elapsed_s, 1e-9)),
         "digest": result.digest,
         "operations": result.operations,
         "rooms": result.options.rooms.count,
@@ -107,9 +107,9 @@ def trial_document(
         "shortest": None
         if broken is None
         else {
-            "command": command(prog, shortest[0]),
-            "episodes": [episode.line().strip() for episode in shortest[1].episodes],
-            "broken": _violation_document(shortest[1].broken),
+            "command": command(prog, minimal_failure[0]),
+            "episodes": [episode.line().strip() for episode in minimal_failure[1].episodes],
+            "broken": _violation_document(minimal_failure[1].broken),
         },
     }
 
@@ -124,7 +124,7 @@ def _violation_document(violation: Broken | None) -> dict[str, Any] | None:
     }
 
 
-def failure_reason(answer: TrialAnswer, difference: RunDifference | None) -> str | None:
-    if (broken := answer.result.broken) is not None:
+def failure_reason(result: TrialAnswer, difference: RunDifference | None) -> str | None:
+    if (broken := result.result.broken) is not None:
         return f"{broken.check}: {broken.message}"
     return None if difference is None else "two runs of the same seed produced different results"

@@ -44,7 +44,9 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     lines = wrapped(summary, width)
     if report.nodes:
         lines += fitted_table(_node_rows(report), width)
-        lines += wrapped([*_notes(report), *_external_notes(report, " ".join(summary))], width)
+        lines += wrapped(
+            [*_footer_lines(report), *_external_notes(report, " ".join(summary))], width
+        )
     return lines
 
 
@@ -69,9 +71,9 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     return lines
 
 
-def _external_notes(report: Status, printed: str) -> list[str]:
+def _external_notes(report: Status, printed_text: str) -> list[str]:
     """Return the lines about an external system's rings, groups and named processes, followed by the
-    findings whose details are missing from the text that is already `printed`.
+    findings whose details are missing from the text that is already `printed_text`.
     """
     if report.architecture is not None:
         return []
@@ -92,18 +94,18 @@ def _external_notes(report: Status, printed: str) -> list[str]:
             f"{reason.text}."
             for reason in report.reasons
             if reason.subcode not in CAUSES
-            and any(part not in printed for part in (reason.cause, reason.next_step))
+            and any(part not in printed_text for part in (reason.cause, reason.next_step))
         ),
         *(
             f"{notice.text}."
             for notice in report.notices
             if (notice.next_step or notice.word in _ALWAYS_LISTED)
-            and any(part not in printed for part in (notice.impact, notice.next_step))
+            and any(part not in printed_text for part in (notice.impact, notice.next_step))
         ),
     ]
 
 
-def _notes(report: Status) -> list[str]:
+def _footer_lines(report: Status) -> list[str]:
     """Return the lines that follow the table of nodes."""
     lines: list[str] = []
     if report.architecture not in (None, "masterless"):
@@ -231,17 +233,17 @@ def _column_has_data(rows: list[list[str]], column: int) -> bool:
     return any(row[column] not in ("-", "0.0%") for row in rows[1:])
 
 
-def _format_master(rule: RuleStatus | None) -> str:
+def _format_master(master_status: RuleStatus | None) -> str:
     """Format the master that a node follows, or "MASTER" if the node is the master."""
-    if rule is None:
+    if master_status is None:
         return "-"
-    term = f", term {rule.term}" if rule.term else ""
-    if rule.leads:
+    term = f", term {master_status.term}" if master_status.term else ""
+    if master_status.leads:
         return f"MASTER{term}"
-    return f"{rule.master}{term}" if rule.master else "none"
+    return f"{master_status.master}{term}" if master_status.master else "none"
 
 
-def diagnosis_key(report: Status) -> object:
+def diagnosis_fingerprint(report: Status) -> object:
     """Return a value that `--watch` compares to detect a changed diagnosis. The value omits elapsed
     times and counters, which change constantly.
     """
@@ -260,10 +262,10 @@ class StatusWatch:
         self._blocks = 0
 
     def has_changed(self, report: Status) -> bool:
-        before, self._last = self._last, diagnosis_key(report)
+        before, self._last = self._last, diagnosis_fingerprint(report)
         return self._last != before
 
-    def block(
+    def format_status(
         self, report: Status, now: int, width: int | None = None, summary: Sequence[str] = ()
     ) -> list[str]:
         self._blocks += 1

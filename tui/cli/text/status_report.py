@@ -27,7 +27,7 @@ from tui.cli.text.observed_report import (
     recovery_status,
     ring_status,
 )
-from tui.status.details.next_steps import reason_text
+from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
 from tui.status.health.checks import rings
 from tui.status.health.findings import findings
@@ -44,7 +44,7 @@ from tui.status.state.coverage import (
 from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
-from tui.status.text.external_systems import with_advice
+from tui.status.text.external_systems import with_operator_advice
 from tui.view.model import ClusterView, NodeView
 
 
@@ -273,7 +273,7 @@ def status(view: ClusterView, now: int) -> Status:
         and not _tables_disputed(view, membership, alerts),
         fine=not alerts,
         nodes=nodes,
-        incidents=[with_advice(view, incident) for incident in view.incidents],
+        incidents=[with_operator_advice(view, incident) for incident in view.incidents],
         ring=None
         if table is None
         else RingStatus(table.partitions, table.replicas, table.digest, table.slots),
@@ -296,7 +296,7 @@ def status(view: ClusterView, now: int) -> Status:
 def _to_reason(view: ClusterView, finding: Finding) -> Reason:
     return Reason(
         word=finding.code,
-        text=reason_text(view, finding),
+        text=full_finding_text(view, finding),
         nodes=list(finding.nodes),
         severity=finding.severity,
         subcode=finding.subcode,

@@ -27,10 +27,10 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient
 from tui.engines.cassandra.connection import Access
-from tui.engines.cassandra.liveness import Estimator
+from tui.engines.cassandra.liveness import LivenessEstimator
 from tui.engines.cassandra.placement import Factors, TokenOwner, place
 from tui.engines.cassandra.recovery import Recovery
-from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, micros
+from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, to_epoch_us
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
@@ -69,7 +69,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         super().__init__(addresses)
         self.terms = TERMS._replace(tls=access.tls is not None)
         self._access = access
-        self._estimator = Estimator()
+        self._estimator = LivenessEstimator()
         self._recovery = Recovery()
         self._state: ClusterState | None = None
         self._addresses: dict[NodeId, Address] = {}
@@ -120,15 +120,15 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             polled_address=reply.address,
             engine=f"Cassandra {reply.topology.version}",
             started_at=(own.generation or 0) * 1_000_000 if own else 0,
-            extras=tuple(_extras(reply)),
-            rings=_rings(reply.topology.owners, reply.topology.keyspaces),
+            extras=tuple(_node_detail_rows(reply)),
+            rings=_keyspace_ring_layouts(reply.topology.owners, reply.topology.keyspaces),
             traffic={
                 name: PeerTraffic(row.sent_count, row.sent_bytes, row.pending_bytes)
                 for name, row in reply.outbound.items()
                 if row.active_connections and name != reply.name
             },
             hints=tuple(
-                HintCount(name, row.files, micros(row.oldest)) for name, row in hints.items()
+                HintCount(name, row.files, to_epoch_us(row.oldest)) for name, row in hints.items()
             ),
         )
 
@@ -168,7 +168,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         for _ in range(FIRST_POLLS_MAX if is_first else 0):
             if state is None or not state.has_pending_estimate:
                 break
-            self.poller.stay_fast(self.schedule.slow_s)
+            self.poller.extend_fast_polling(self.schedule.slow_s)
             await self.wait()
             await self.poller.poll()
             responded = [e for e in self.poller.endpoints if e.error is None]
@@ -199,7 +199,7 @@ def _member_state(verdict: Verdict) -> MemberState:
 
 
 @lru_cache(maxsize=16)
-def _rings(
+def _keyspace_ring_layouts(
     owners: tuple[TokenOwner, ...], keyspaces: tuple[tuple[str, Factors | None], ...]
 ) -> dict[str, RingLayout]:
     if not any(node.tokens for node in owners):
@@ -207,7 +207,7 @@ def _rings(
     return {name: place(owners, factors) for name, factors in keyspaces if factors}
 
 
-def _extras(reply: NodeReport) -> Iterator[tuple[str, str]]:
+def _node_detail_rows(reply: NodeReport) -> Iterator[tuple[str, str]]:
     """Yield the Cassandra-specific rows of a node's details."""
     for node in reply.topology.owners:
         if node.name == reply.name:

@@ -14,7 +14,7 @@ from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent
-from tui.engines.checks import quorum_of
+from tui.engines.checks import quorum_size
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
 from tui.view.format import counted, joined, with_verb
@@ -83,7 +83,7 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, object_id=-1 - number)
     if dead := ordered(state.down.intersection(state.owners) - explained):
         yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(outages)))
-    yield from _check_disagreement(state)
+    yield from _check_liveness_disagreement(state)
     yield from _check_client_ports(state)
 
 
@@ -100,7 +100,7 @@ def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortag
             levels += [("LOCAL_QUORUM", dc, factor) for dc, factor in group.factors]
         for level, dc, factor in levels:
             counted_nodes = {name for name in live if dc in (ANY_DC, state.owners[name].dc)}
-            ranges = under_replicated_ranges(group.layout, counted_nodes, quorum_of(factor))
+            ranges = under_replicated_ranges(group.layout, counted_nodes, quorum_size(factor))
             if ranges.share:
                 yield Shortage(level, dc, group, ranges)
 
@@ -158,7 +158,7 @@ def _quorum_finding(
     brief = (
         f"{with_verb(names, 'is', 'are')} {'down' if len(stopped) == len(names) else 'unreachable'}"
     )
-    cause = f"{brief} ({_qualifiers(state, names)})"
+    cause = f"{brief} ({_describe_dcs_and_racks(state, names)})"
     live = state.owners.keys() - state.down
     if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
         impact += f", and {percent(lost)} of {group.names[0]} has no live replica"
@@ -167,9 +167,9 @@ def _quorum_finding(
     return Finding(
         "queries-refused", impact, cause, names,
         must_start=tuple(name for name in stopped if state.failure_of(name) == "refused"),
-        next_step=_recovery_step(state, names, coordinators), short=short, short_cause=brief,
+        next_step=_recovery_advice(state, names, coordinators), short=short, short_cause=brief,
         subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
-        short_step=_short_recovery_step(state, stopped) if stopped else NETWORK_STEP,
+        short_step=_short_recovery_advice(state, stopped) if stopped else NETWORK_STEP,
     )  # fmt: skip
 
 
@@ -181,7 +181,7 @@ def _dead_owner_finding(
     owned = (
         f"{'owns' if len(dead) == 1 else 'own'} {counted(tokens, 'token') if tokens else 'tokens'}"
     )
-    cause = f"{brief} ({_qualifiers(state, dead)}) and still {owned}"
+    cause = f"{brief} ({_describe_dcs_and_racks(state, dead)}) and still {owned}"
     live = state.owners.keys() - state.down
     impact = "Fewer replicas are available"
     rings: tuple[str, ...] = ()
@@ -191,21 +191,21 @@ def _dead_owner_finding(
             impact = f"{percent(ranges.share)} of {group.label} has a replica down"
             rings = group.names
             break
-    first = step = _recovery_step(state, dead)
+    first = step = _recovery_advice(state, dead)
     can_be_lost = [
         name for name in dead if recovery_action_of(state, name) in (START, START_OR_RECONNECT)
     ]
     if can_be_lost and not clients_fail and not state.unlisted_peers():
         name = can_be_lost[0]
-        step += f"; if {'it' if len(dead) == 1 else name} is lost, {_replacement_step(name)}"
+        step += f"; if {'it' if len(dead) == 1 else name} is lost, {_replacement_advice(name)}"
     return Finding(
         "copies-missing", impact, cause, dead, next_step=step, first_step=first,
-        short_step=_short_recovery_step(state, dead), short_cause=brief, subcode="dead-owner",
+        short_step=_short_recovery_advice(state, dead), short_cause=brief, subcode="dead-owner",
         link="ring", rings=rings,
     )  # fmt: skip
 
 
-def _replacement_step(name: NodeId) -> str:
+def _replacement_advice(name: NodeId) -> str:
     """Return instructions for replacing a node that is permanently down."""
     return (
         f"start an empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
@@ -213,7 +213,7 @@ def _replacement_step(name: NodeId) -> str:
     )
 
 
-def _check_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
+def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report running nodes that other nodes consider down."""
     accusers: dict[tuple[NodeId, ...], list[NodeId]] = {}
     for name, report in state.reports.items():
@@ -274,7 +274,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
 
 
-def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
+def _describe_dcs_and_racks(state: ClusterState, names: Collection[NodeId]) -> str:
     """Return text that lists the data centres and racks of the given nodes. If the state of the
     nodes is estimated, the text includes a note about that.
     """
@@ -285,7 +285,7 @@ def _qualifiers(state: ClusterState, names: Collection[NodeId]) -> str:
         f"{dc}, {'rack' if len(rack_names) == 1 else 'racks'} {joined(sorted(map(NodeId, rack_names)), 9)}"
         for dc, rack_names in sorted(racks.items())
     ]
-    return "; ".join([*parts, ESTIMATE_NOTE] if state.is_estimate(names) else parts)
+    return "; ".join([*parts, ESTIMATE_NOTE] if state.is_down_state_estimated(names) else parts)
 
 
 def recovery_action_of(state: ClusterState, name: NodeId) -> RecoveryAction:
@@ -301,7 +301,7 @@ def recovery_action_of(state: ClusterState, name: NodeId) -> RecoveryAction:
     return RESUME if kind == "timeout" else START_OR_RECONNECT
 
 
-def _recovery_step(
+def _recovery_advice(
     state: ClusterState, names: Collection[NodeId], observers: Sequence[NodeId] = ()
 ) -> str:
     """Return advice on how to bring back nodes that their peers consider down. If the peers
@@ -320,8 +320,8 @@ def _recovery_step(
     return step
 
 
-def _short_recovery_step(state: ClusterState, names: Sequence[NodeId]) -> str:
-    if len(step := _recovery_step(state, names)) <= SHORT_STEP_MAX:
+def _short_recovery_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
+    if len(step := _recovery_advice(state, names)) <= SHORT_STEP_MAX:
         return step
     if newcomers := state.unlisted_peers():
         return f"check whether {newcomers[0]} is a replacement"

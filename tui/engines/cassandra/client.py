@@ -20,8 +20,8 @@ from tui.engines.cassandra.connection import (
     Connection,
     QueryError,
 )
-from tui.engines.cassandra.liveness import Liveness
-from tui.engines.cassandra.placement import TokenOwner, parse_factors
+from tui.engines.cassandra.liveness import PeerLivenessTracker
+from tui.engines.cassandra.placement import TokenOwner, parse_replication_factors
 from tui.engines.cassandra.replies import (
     ALLOWED,
     DEPARTED,
@@ -42,9 +42,9 @@ from tui.engines.cassandra.replies import (
     parse_duration_us,
     parse_names,
 )
-from tui.engines.errors import PollError, SystemTerms, classify_connection_error
+from tui.engines.errors import PollError, SystemWording, classify_connection_error
 
-TERMS: Final = SystemTerms("Cassandra node", "cassandra")
+TERMS: Final = SystemWording("Cassandra node", "cassandra")
 MURMUR3: Final = "Murmur3Partitioner"
 TOPOLOGY_US: Final = 30_000_000
 """Microseconds between two reads of the tokens, keyspaces and settings while nothing changes."""
@@ -63,7 +63,7 @@ class CassandraClient:
         self._access = access
         self._on_change = on_change
         self._connection: Connection | None = None
-        self._liveness = Liveness()
+        self._liveness = PeerLivenessTracker()
         self._topology: Topology | None = None
         self._topology_due = 0
         self._membership: object = None
@@ -75,7 +75,7 @@ class CassandraClient:
         self._connection = connection
         try:
             if is_new:
-                self._liveness, self._topology = Liveness(), None
+                self._liveness, self._topology = PeerLivenessTracker(), None
                 await connection.open(self._access)
             return await self._read_node(connection)
         except QueryError as error:
@@ -128,8 +128,8 @@ class CassandraClient:
             self._read(connection, HintRow),
             self._read(connection, StreamRow),
         )
-        name_of = _name_resolver((row.address, row.port) for row in members)
-        gossip = {name_of(row.address, row.port): _normalized(row) for row in members}
+        name_of = _make_node_namer((row.address, row.port) for row in members)
+        gossip = {name_of(row.address, row.port): _normalize_client_address(row) for row in members}
         at, membership = clock.now(), {n: (row.status, row.schema) for n, row in gossip.items()}
         if self._topology is None or membership != self._membership or at >= self._topology_due:
             self._topology = await self._read_topology(connection, name_of)
@@ -138,7 +138,7 @@ class CassandraClient:
             self._membership = membership
         outbound = {name_of(row.address, row.port): row for row in outbound_rows}
         hints = {name_of(r.address, r.port): r for r in hint_rows if r.address and r.port}
-        self._liveness.retain(gossip)
+        self._liveness.drop_unlisted_members(gossip)
         owners = {node.name for node in self._topology.owners}
         verdicts = {
             name: self._liveness.opinion_of(name, row, hints.get(name), at)
@@ -189,7 +189,7 @@ class CassandraClient:
         ignored = {*INTERNAL_KEYSPACES, *(() if connection.authenticated else ("system_auth",))}
         shown = [row for row in keyspaces if row.keyspace_name not in ignored]
         shown = shown or [row for row in keyspaces if row.keyspace_name == "system_distributed"]
-        factors = {row.keyspace_name: parse_factors(row.replication) for row in shown}
+        factors = {row.keyspace_name: parse_replication_factors(row.replication) for row in shown}
         settings = {row.name: row.value or "" for row in setting_rows}
         return Topology(
             name_of(own.peer, own.peer_port),
@@ -233,14 +233,14 @@ def _parse_address(text: str) -> tuple[str, int]:
     return host, int(port)
 
 
-def _normalized(row: GossipRow) -> GossipRow:
+def _normalize_client_address(row: GossipRow) -> GossipRow:
     text = row.native_address_and_port
     if not text:
         return row
     return replace(row, native_address_and_port=_format_address(*_parse_address(text)))
 
 
-def _name_resolver(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:
+def _make_node_namer(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:
     """Return a function that names a member by its IP address, as nodetool does. The name includes
     the storage port if several members share the address.
     """

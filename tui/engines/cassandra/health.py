@@ -11,11 +11,11 @@ from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
-from tui.engines.cassandra.replies import micros
+from tui.engines.cassandra.replies import to_epoch_us
 from tui.engines.cassandra.state import ClusterState, ordered, percent
 from tui.engines.findings import CandidateFinding
 from tui.view.format import counted, duration, joined, with_verb
-from tui.view.ring_ranges import shares
+from tui.view.ring_ranges import ownership_fractions
 
 CONVERGES_US: Final = 3_500_000
 """Microseconds that a change of the schema or the ring may take to reach all nodes."""
@@ -32,7 +32,7 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, CONVERGES_US)
     findings = (
         *_check_hint_storage(state), *_check_hint_backlog(state), *streams.check(state),
-        *_check_balance(state),
+        *_check_ownership_balance(state),
     )  # fmt: skip
     yield from map(CandidateFinding, findings)
 
@@ -76,7 +76,7 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
     )  # fmt: skip
 
 
-def past_hint_window(state: ClusterState) -> dict[NodeId, int]:
+def members_past_hint_window(state: ClusterState) -> dict[NodeId, int]:
     """Return the members that have been down for so long that a node no longer stores hints for
     them. The result maps each member to the hint window in microseconds.
     """
@@ -85,19 +85,19 @@ def past_hint_window(state: ClusterState) -> dict[NodeId, int]:
         window_us = report.topology.hint_window_us
         for name in report.down.intersection(state.owners) if window_us else ():
             hints = report.hints.get(name)
-            starts = (report.verdicts[name].since, micros(hints.oldest) if hints else 0)
+            starts = (report.verdicts[name].since, to_epoch_us(hints.oldest) if hints else 0)
             if any(start and state.at - start > window_us for start in starts):
                 expired[name] = window_us
     return expired
 
 
 def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
-    if expired := past_hint_window(state):
+    if expired := members_past_hint_window(state):
         names = ordered(expired)
         yield Finding(
             "copies-missing", f"Hints for {joined(names)} are no longer stored",
             f"{with_verb(names, 'has', 'have')} been down for longer than max_hint_window ({duration(min(expired.values()))})",
-            names, next_step=_repair_step(state, names),
+            names, next_step=_repair_advice(state, names),
             short_step=f"repair {joined(names, 2)} after the outage", subcode="hint-window-passed",
         )  # fmt: skip
     disabled: dict[tuple[str, ...], list[NodeId]] = {}
@@ -118,12 +118,12 @@ def _check_hint_storage(state: ClusterState) -> Iterator[Finding]:
             "copies-missing" if down else "hints-waiting",
             f"{with_verb(names, 'stores', 'store')} no hints{scope}", "hinted handoff is disabled",
             tuple(names), alarm=bool(down), subcode="handoff-disabled",
-            next_step=f"{step}; {_repair_step(state, down)}" if down else step,
+            next_step=f"{step}; {_repair_advice(state, down)}" if down else step,
             first_step=step, short_step=f"enable hints on {joined(names, 2)}",
         )  # fmt: skip
 
 
-def _repair_step(state: ClusterState, names: Sequence[NodeId]) -> str:
+def _repair_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
     nodes = [state.replacement_of(name) or name for name in names]
     return f"when {with_verb(nodes, 'is', 'are')} up, run nodetool repair --full there"
 
@@ -133,7 +133,7 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
     for target in ordered(targets & state.members):
         rows = {n: r.hints[target] for n, r in state.reports.items() if target in r.hints}
         files = sum(row.files for row in rows.values())
-        age_us = state.at - min(micros(row.oldest) for row in rows.values())
+        age_us = state.at - min(to_epoch_us(row.oldest) for row in rows.values())
         if age_us < HINTS_OLD_US and max(row.files for row in rows.values()) < HINT_FILES_MANY:
             continue
         holders = tuple(rows)
@@ -154,13 +154,13 @@ def _check_hint_backlog(state: ClusterState) -> Iterator[Finding]:
         )  # fmt: skip
 
 
-def _check_balance(state: ClusterState) -> Iterator[Finding]:
+def _check_ownership_balance(state: ClusterState) -> Iterator[Finding]:
     """Report the ring with the most uneven ownership. Nodes are compared only within a data centre,
     because their shares depend on the data centre's replication factor.
     """
     worst: tuple[float, Finding] | None = None
     for group in state.groups:
-        owned = shares(group.layout)
+        owned = ownership_fractions(group.layout)
         for dc, factor in group.factors if not group.is_auth else ():
             names = [name for name, node in state.owners.items() if dc in (ANY_DC, node.dc)]
             if not names:
@@ -174,22 +174,22 @@ def _check_balance(state: ClusterState) -> Iterator[Finding]:
                 worst = ratio, Finding(
                     "uneven-ownership", f"Ownership of {group.label} is uneven{f' in {dc}' if dc else ''}",
                     cause, (most, least), alarm=False, subcode="tokens", link="ring",
-                    next_step=_balance_step([state.owners[name] for name in names], dc, factor),
+                    next_step=_rebalance_advice([state.owners[name] for name in names], dc, factor),
                     rings=group.names,
                 )  # fmt: skip
     if worst is not None:
         yield worst[1]
 
 
-def _balance_step(nodes: Sequence[TokenOwner], dc: str, factor: int) -> str:
+def _rebalance_advice(nodes: Sequence[TokenOwner], dc: str, replication_factor: int) -> str:
     """Return advice on how to even out the ownership of the nodes in one data centre."""
     if dc == ANY_DC and len({node.dc for node in nodes}) > 1:
         return "use NetworkTopologyStrategy, because SimpleStrategy ignores data centres"
     racks = Counter(node.rack for node in nodes)
     smallest = min(sorted(racks), key=racks.__getitem__)
-    if dc != ANY_DC and factor > 1 and racks[smallest] < max(racks.values()):
+    if dc != ANY_DC and replication_factor > 1 and racks[smallest] < max(racks.values()):
         return f"add nodes to rack {smallest}, until all racks have the same number of nodes"
-    return f"add nodes with allocate_tokens_for_local_replication_factor: {factor}"
+    return f"add nodes with allocate_tokens_for_local_replication_factor: {replication_factor}"
 
 
 def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:

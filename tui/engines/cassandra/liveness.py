@@ -2,11 +2,11 @@
 
 No table has the result of a node's failure detector. The node reveals it in three ways: it pushes a
 STATUS_CHANGE event for each change, it lists the state of each target of its hints, and it marks a
-peer down when the peer announces its shutdown. `Liveness` collects these verdicts.
+peer down when the peer announces its shutdown. `PeerLivenessTracker` collects these verdicts.
 
 The verdicts are incomplete and late. A peer that failed before the connection was opened causes no
 event, events cover only peers that accept clients, and the failure detector needs about 18 seconds.
-`Estimator` therefore estimates a peer as down when the node's copy of the peer's heartbeat stops
+`LivenessEstimator` therefore estimates a peer as down when the node's copy of the peer's heartbeat stops
 advancing. Heartbeats arrive irregularly, so the time limit is short only if other evidence agrees.
 """
 
@@ -34,13 +34,13 @@ CRASH_KINDS: Final = ("refused", "closed", "timeout")
 """The kinds of `PollError` that suggest a crashed or paused process."""
 
 
-def normal_gap_s(members: int, failed: int) -> float:
+def max_heartbeat_gap_s(member_count: int, failed_count: int) -> float:
     """Return the longest normal interval between two heartbeats of a peer, in seconds.
 
     Gossip needs more rounds in a larger cluster, and the rounds with failed members are wasted.
     """
-    slowdown = members / max(1, members - failed)
-    return min(GAP_MAX_S, (3 + 2 * log2(max(2, members))) * slowdown)
+    slowdown = member_count / max(1, member_count - failed_count)
+    return min(GAP_MAX_S, (3 + 2 * log2(max(2, member_count))) * slowdown)
 
 
 class _Heartbeat(NamedTuple):
@@ -50,7 +50,7 @@ class _Heartbeat(NamedTuple):
     advanced: bool
 
 
-class Liveness:
+class PeerLivenessTracker:
     """One node's own verdicts about its peers, collected over one connection to that node."""
 
     def __init__(self) -> None:
@@ -60,7 +60,7 @@ class Liveness:
     def record_event(self, client_address: Address, up: bool, at: int) -> None:
         self._events[client_address] = Verdict(up, since=at)
 
-    def retain(self, gossip: dict[NodeId, GossipRow]) -> None:
+    def drop_unlisted_members(self, gossip: dict[NodeId, GossipRow]) -> None:
         """Forget the members that the node no longer lists."""
         addresses = {row.client_address for row in gossip.values()}
         self._events = {a: verdict for a, verdict in self._events.items() if a in addresses}
@@ -85,7 +85,7 @@ class Liveness:
         return verdict._replace(heard_at=beat.at, still_us=at - beat.at, advanced=beat.advanced)
 
 
-class Estimator:
+class LivenessEstimator:
     """Completes the nodes' verdicts with estimates, from the reports of all nodes."""
 
     def __init__(self) -> None:
@@ -103,11 +103,11 @@ class Estimator:
         }
         estimated: dict[NodeId, NodeReport] = {}
         for observer, report in reports.items():
-            gap_s = normal_gap_s(
+            gap_s = max_heartbeat_gap_s(
                 len(report.verdicts), len(self._crashed_at.keys() & report.verdicts)
             )
             verdicts = {
-                name: self._estimate(report, name, reports.get(name), gap_s)
+                name: self._verify_up_verdict(report, name, reports.get(name), gap_s)
                 if verdict.up and name != report.name
                 else verdict
                 for name, verdict in report.verdicts.items()
@@ -115,7 +115,7 @@ class Estimator:
             estimated[observer] = replace(report, verdicts=verdicts)
         return estimated
 
-    def _estimate(
+    def _verify_up_verdict(
         self, report: NodeReport, name: NodeId, peer: NodeReport | None, gap_s: float
     ) -> Verdict:
         """Check a verdict that a peer is up. `peer` is the peer's own report, if it responds."""

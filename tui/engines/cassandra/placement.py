@@ -17,7 +17,7 @@ from msgspec import Struct
 
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
-from tui.engines.checks import quorum_of
+from tui.engines.checks import quorum_size
 from tui.view.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
 from tui.view.ring_ranges import build_layout, owners_of, range_lengths, ring_size
 
@@ -45,7 +45,7 @@ class ReplicaSet(NamedTuple):
     share: float
 
 
-def parse_factors(replication: Mapping[str, str]) -> Factors | None:
+def parse_replication_factors(replication: Mapping[str, str]) -> Factors | None:
     """Return the replication factors from a keyspace's replication options. Return None if the
     strategy is unknown or a factor isn't an integer.
     """
@@ -76,13 +76,13 @@ def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
     # If there are too few nodes, QUORUM still depends on the configured factors.
     placed = max(map(len, replicas.values()), default=0) or total
     template = RingLayout(
-        (), (), (), LOWEST_TOKEN, HIGHEST_TOKEN, placed, quorum_of(total), "murmur3", TERMS
+        (), (), (), LOWEST_TOKEN, HIGHEST_TOKEN, placed, quorum_size(total), "murmur3", TERMS
     )
     return build_layout(template, replicas, (node.name for node in owners))
 
 
-def _walk(ring: Sequence[TokenOwner], start: int, wanted: int, repeats: int) -> list[NodeId]:
-    """Walk the ring from index `start`, and choose up to `wanted` nodes as replicas. At most
+def _walk(ring: Sequence[TokenOwner], start: int, replica_count: int, repeats: int) -> list[NodeId]:
+    """Walk the ring from index `start`, and choose up to `replica_count` nodes as replicas. At most
     `repeats` of these nodes can be in a rack that already has a replica.
     """
     names: list[NodeId] = []
@@ -94,7 +94,7 @@ def _walk(ring: Sequence[TokenOwner], start: int, wanted: int, repeats: int) -> 
         repeats -= node.rack in racks
         racks.add(node.rack)
         names.append(node.name)
-        if len(names) == wanted:
+        if len(names) == replica_count:
             break
     return names
 
@@ -109,11 +109,11 @@ def replica_sets(layout: RingLayout) -> tuple[ReplicaSet, ...]:
 
 
 def under_replicated_ranges(
-    layout: RingLayout, live: Collection[NodeId], needed: int
+    layout: RingLayout, live: Collection[NodeId], min_replicas: int
 ) -> ReplicaSet:
-    """Find the ranges that have fewer than `needed` replicas in `live`. Return all replicas of
+    """Find the ranges that have fewer than `min_replicas` replicas in `live`. Return all replicas of
     those ranges, and the share of the ring that the ranges cover.
     """
-    affected = [s for s in replica_sets(layout) if len(s.nodes.intersection(live)) < needed]
+    affected = [s for s in replica_sets(layout) if len(s.nodes.intersection(live)) < min_replicas]
     nodes = frozenset(name for entry in affected for name in entry.nodes)
     return ReplicaSet(nodes, sum(entry.share for entry in affected))

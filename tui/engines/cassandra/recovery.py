@@ -14,13 +14,13 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
-from tui.engines.cassandra.health import past_hint_window
-from tui.engines.cassandra.replies import REPAIR, micros
+from tui.engines.cassandra.health import members_past_hint_window
+from tui.engines.cassandra.replies import REPAIR, to_epoch_us
 from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
 from tui.engines.findings import CandidateFinding
 
 
-class _DueRepair(NamedTuple):
+class _PendingRepair(NamedTuple):
     node: NodeId
     """The node to repair, which is the failed node or its replacement."""
     down_at: int
@@ -32,12 +32,12 @@ class Recovery:
     """Follows each failed node until it, or its replacement, is back and repaired."""
 
     def __init__(self) -> None:
-        self._repairs: dict[NodeId, _DueRepair] = {}
+        self._repairs: dict[NodeId, _PendingRepair] = {}
         """The repair that each failed node makes necessary."""
 
     def update(self, state: ClusterState) -> None:
         """Record the state of one poll."""
-        expired = past_hint_window(state)
+        expired = members_past_hint_window(state)
         self._repairs = {
             name: repair
             for name, repair in self._repairs.items()
@@ -48,13 +48,13 @@ class Recovery:
         for name in state.down.intersection(state.owners):
             known = self._repairs.get(name)
             if node := state.replacement_of(name) or (known and known.node):
-                self._repairs[name] = _DueRepair(node, state.at)
-            elif name in expired or state.lacks_hints(name):
-                self._repairs[name] = _DueRepair(name, state.at)
+                self._repairs[name] = _PendingRepair(node, state.at)
+            elif name in expired or state.hints_disabled_for(name):
+                self._repairs[name] = _PendingRepair(name, state.at)
         for name, repair in self._repairs.items():
             if any(
                 row.operation == REPAIR and row.succeeded and repair.node in (node, *peers)
-                and micros(row.last_updated_at) > repair.down_at
+                and to_epoch_us(row.last_updated_at) > repair.down_at
                 for node, peers, row in state.streams()
             ):  # fmt: skip
                 self._repairs[name] = repair._replace(is_done=True)

@@ -153,21 +153,21 @@ _CONDITIONS: Final[dict[type[Struct], str]] = {
 }
 
 
-def _select(row: type[Struct]) -> str:
-    columns = ", ".join(f'"{name}"' for name in row.__struct_fields__)
-    return f"SELECT JSON {columns} FROM {TABLES[row]}{_CONDITIONS.get(row, '')}"
+def _select_statement(row_type: type[Struct]) -> str:
+    columns = ", ".join(f'"{name}"' for name in row_type.__struct_fields__)
+    return f"SELECT JSON {columns} FROM {TABLES[row_type]}{_CONDITIONS.get(row_type, '')}"
 
 
-ALLOWED: Final[dict[type, str]] = {row: _select(row) for row in TABLES}
+ALLOWED: Final[dict[type, str]] = {row: _select_statement(row) for row in TABLES}
 """The only statements that the adapter can send, by the type of their rows."""
 
 
-def decode_rows(row: type[Row], texts: Iterable[str]) -> tuple[Row, ...]:
+def decode_rows(row_type: type[Row], json_rows: Iterable[str]) -> tuple[Row, ...]:
     """Decode the result of a statement. Raises ValueError if a row is invalid."""
-    return tuple(decode(text, type=row) for text in texts)
+    return tuple(decode(text, type=row_type) for text in json_rows)
 
 
-def micros(moment: datetime) -> int:
+def to_epoch_us(moment: datetime) -> int:
     """Convert a datetime to microseconds since the Unix epoch."""
     return round(moment.timestamp() * 1e6)
 

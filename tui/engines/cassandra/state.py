@@ -100,7 +100,7 @@ class ClusterState:
     def has_pending_estimate(self) -> bool:
         return any(v.pending for report in self.reports.values() for v in report.verdicts.values())
 
-    def is_estimate(self, names: Collection[NodeId]) -> bool:
+    def is_down_state_estimated(self, names: Collection[NodeId]) -> bool:
         """Return whether the down state of at least one of the given members is only an estimate.
 
         The state is an estimate if no node has reported the member as down based on that node's own
@@ -119,7 +119,7 @@ class ClusterState:
             for peers, row in report.streams:
                 yield name, peers, row
 
-    def lacks_hints(self, name: NodeId) -> bool:
+    def hints_disabled_for(self, name: NodeId) -> bool:
         """Return whether a node is configured to store no hints for the given member."""
         dc = self.owners[name].dc if name in self.owners else None
         topologies = (report.topology for report in self.reports.values())

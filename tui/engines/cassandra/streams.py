@@ -18,7 +18,7 @@ from tui.engines.cassandra.replies import (
     LEAVING,
     TABLES,
     StreamRow,
-    micros,
+    to_epoch_us,
 )
 from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
 from tui.view.format import duration, joined, size, with_verb
@@ -29,12 +29,12 @@ STALLED_US: Final = 300_000_000
 
 def check(state: ClusterState) -> Iterator[Finding]:
     yield from _check_joins(state)
-    yield from _check_stalled(state)
-    yield from _check_failed(state)
+    yield from _check_stalled_streams(state)
+    yield from _check_failed_streams(state)
 
 
 def _idle_us(state: ClusterState, row: StreamRow) -> int:
-    return state.at - micros(row.last_updated_at)
+    return state.at - to_epoch_us(row.last_updated_at)
 
 
 def _operation(row: StreamRow) -> str:
@@ -42,7 +42,7 @@ def _operation(row: StreamRow) -> str:
     return "decommission" if row.operation == DECOMMISSION else (row.operation or "data").lower()
 
 
-def _rejoin_step(name: NodeId) -> str:
+def _rejoin_advice(name: NodeId) -> str:
     """Return instructions for repeating a join.
 
     Cassandra 5.0 disables `nodetool bootstrap resume`, and a partly joined node exits if it is
@@ -66,11 +66,11 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
         started = 0 if name in vanished else (state.gossip[name].generation or 0) * 1_000_000
         rows = [
             row for _, peers, row in state.streams()
-            if name in peers and micros(row.last_updated_at) >= started
+            if name in peers and to_epoch_us(row.last_updated_at) >= started
         ]  # fmt: skip
         is_streaming = any(row.active for row in rows)
         idle_us = min((_idle_us(state, row) for row in rows), default=state.at - started)
-        step, short_step = _rejoin_step(name), f"repeat the join of {name}"
+        step, short_step = _rejoin_advice(name), f"repeat the join of {name}"
         if name in state.down or name in vanished:
             cause, step = f"{name} is down", f"resume or reconnect it, or {step}"
         elif not is_streaming and any(row.failed for row in rows):
@@ -100,7 +100,7 @@ def _check_joins(state: ClusterState) -> Iterator[Finding]:
         )  # fmt: skip
 
 
-def _check_stalled(state: ClusterState) -> Iterator[Finding]:
+def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
     reported: set[tuple[NodeId, ...]] = set()
     for name, peers, row in state.streams():
         nodes = ordered({name, *peers})
@@ -108,7 +108,7 @@ def _check_stalled(state: ClusterState) -> Iterator[Finding]:
             continue
         reported.add(nodes)
         if row.operation == BOOTSTRAP and peers and name not in state.joining:
-            last_resort = _rejoin_step(peers[0])
+            last_resort = _rejoin_advice(peers[0])
         else:
             last_resort = f"restart {name}, and repeat the {_operation(row)}"
         progress = f"been at {size(row.done)} of {size(row.total)}" if row.total else "sent no data"
@@ -120,7 +120,7 @@ def _check_stalled(state: ClusterState) -> Iterator[Finding]:
         )  # fmt: skip
 
 
-def _check_failed(state: ClusterState) -> Iterator[Finding]:
+def _check_failed_streams(state: ClusterState) -> Iterator[Finding]:
     """Report failed streams that have left a join or a decommission unfinished."""
     latest: dict[tuple[NodeId, str | None], StreamRow] = {}
     """The last stream of each operation, by the node that joins or leaves."""
@@ -142,5 +142,5 @@ def _check_failed(state: ClusterState) -> Iterator[Finding]:
         elif operation == BOOTSTRAP and member is None and age_us < REMINDER_US:
             yield Finding(
                 "not-started", f"The join of {name} failed", cause, (name,), alarm=False,
-                next_step=_rejoin_step(name), subcode="join-failed",
+                next_step=_rejoin_advice(name), subcode="join-failed",
             )  # fmt: skip

@@ -34,8 +34,8 @@ from tui.engines.couchdb.client import (
     CouchNode,
 )
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import CopyTracker
-from tui.engines.couchdb.copy_reader import CopyReader
+from tui.engines.couchdb.copies import ReplicaTracker
+from tui.engines.couchdb.copy_reader import ReplicaReader
 from tui.engines.couchdb.health import RISKS, check_cluster
 from tui.engines.couchdb.phrases import first_databases
 from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
@@ -82,8 +82,8 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         login = (options.user, options.password) if options.user and options.password else None
         self._http = HttpClient(TERMS, ALLOWED, options.tls, login, RESPONSE_BYTES_MAX)
         self._database = database
-        self.copies = CopyTracker()
-        self._copy_reader = CopyReader(self._http, self.copies)
+        self.copies = ReplicaTracker()
+        self._copy_reader = ReplicaReader(self._http, self.copies)
         self._recovery = RecoveryMonitor(self.copies)
         self._state: ClusterState | None = None
         self._seen: dict[NodeId, None] = {}
@@ -132,7 +132,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             f"CouchDB {reply.version}",
             reply.started_at,
             resident_bytes=reply.stats.memory_bytes,
-            extras=tuple(_extras(reply)),
+            extras=tuple(_node_detail_rows(reply)),
             rings=reply.maps.rings(current, self._database) if reply.maps.complete else {},
             traffic={
                 peer: PeerTraffic(counters.send_cnt, counters.send_oct, counters.send_pend)
@@ -153,13 +153,13 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
         if not self.copies.passes and (total := self.copies.total):
-            impact = f"Copies were compared for {self.copies.compared:,} of {total:,} shard ranges"
+            impact = f"Copies were compared for {self.copies.scheduled_range_count:,} of {total:,} shard ranges"
             yield CandidateFinding(
                 Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
             )
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:
-        state = self._state = self._combine()
+        state = self._state = self._build_cluster_state()
         self._first_poll_at = self._first_poll_at or clock.now()
         is_starting = any(e.pending and not (e.reply or e.error) for e in self.poller.endpoints)
         if state is None:
@@ -167,17 +167,17 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             return replace(poll, unsettled=is_starting, measuring=is_starting)
         self._track_changes(state)
         is_loading = not all(reply.maps.complete for reply in state.replies.values())
-        self._unknown_database = None if is_loading else self._find_database(state)
+        self._unknown_database = None if is_loading else self._missing_database_error(state)
         if self._unknown_database is not None:
             return Poll(clock.now(), every_us, {}, unsettled=is_starting)
         if self.copies.rounds or not (is_starting or is_loading):
             self._recovery.start_verifications(state, clock.now())
             wait_s = ROUND_WAIT_S if self.copies.rounds else FIRST_ROUND_WAIT_S
-            await self._copy_reader.advance(state, wait_s)
+            await self._copy_reader.run_round_if_due(state, wait_s)
         self._recovery.start_verifications(state, clock.now())  # The round can have found a lag.
-        self._catch_ups = self._recovery.measure(state, clock.now())
+        self._catch_ups = self._recovery.measure_catch_ups(state, clock.now())
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
-        measuring = is_starting or is_loading or self.copies.measuring
+        measuring = is_starting or is_loading or self.copies.is_first_result_pending
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
         step = choose_step(state, self._catch_ups)
         return replace(
@@ -194,7 +194,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     def failure(self) -> PollError | None:
         return super().failure or self._unknown_database
 
-    def _find_database(self, state: ClusterState) -> PollError | None:
+    def _missing_database_error(self, state: ClusterState) -> PollError | None:
         """Return an error if no poll has found the database that the address specifies."""
         all_maps = (reply.maps.by_database for reply in state.replies.values())
         self._has_found_database |= any(self._database in maps for maps in all_maps)
@@ -205,7 +205,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         choices = f"Choose from: {listed}" if names else "The cluster has no databases"
         return PollError("other", f"no database is named {self._database}. {choices}")
 
-    def _combine(self) -> ClusterState | None:
+    def _build_cluster_state(self) -> ClusterState | None:
         """Combine the latest replies, and stop polling discovered nodes that were removed."""
         endpoints = self.poller.endpoints
         replies = {e.reply.name: e.reply for e in endpoints if e.reply and e.error is None}
@@ -220,7 +220,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if not removed:
             return state
         self.poller.forget(removed)
-        return self._combine()
+        return self._build_cluster_state()
 
     def _track_changes(self, state: ClusterState) -> None:
         self._seen = dict.fromkeys([*self._seen, *sorted(state.members)][-FORMER_MEMBERS_MAX:])
@@ -280,7 +280,7 @@ def _mark_risks(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     return replace(findings[0], clients_served=True), *findings[1:]
 
 
-def _extras(reply: NodeReply) -> Iterator[tuple[str, str]]:
+def _node_detail_rows(reply: NodeReply) -> Iterator[tuple[str, str]]:
     if reply.status != "ok":
         yield "/_up", reply.status
     yield "shard copies", f"{reply.maps.copy_counts.get(reply.name, 0):,}"

@@ -44,11 +44,11 @@ class Step(NamedTuple):
 def choose_step(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
     """Return the next action, or None if no node or copy needs one."""
     return (
-        _stop_divergence(state)
+        _step_to_stop_divergence(state)
         or _restore_nodes(state, catch_ups)
-        or _reconnect(state)
-        or _correct_map(state)
-        or _recover_documents(state)
+        or _step_to_reconnect(state)
+        or _step_to_fix_shard_map(state)
+        or _step_to_recover_documents(state)
         or _move_shards(state, catch_ups)
         or _finish_catch_up(state, catch_ups)
     )
@@ -73,7 +73,7 @@ def with_one_step(findings: Sequence[Finding], step: Step | None) -> list[Findin
     ]
 
 
-def _holds_only_copies(
+def _holds_last_complete_copy(
     state: ClusterState, nodes: Collection[NodeId], catch_ups: Sequence[CatchUp]
 ) -> bool:
     """Return whether one of `nodes` owns a range that has no complete copy on a running node."""
@@ -83,10 +83,10 @@ def _holds_only_copies(
     return shortage is not None and not shortage.owners.isdisjoint(nodes)
 
 
-def _stop_divergence(state: ClusterState) -> Step | None:
-    if not state.created_twice:
+def _step_to_stop_divergence(state: ClusterState) -> Step | None:
+    if not state.databases_created_twice:
         return None
-    name = state.created_twice[0]
+    name = state.databases_created_twice[0]
     short = f"stop writing to {name} on {name_or_count(state.nodes_with_other_map(name))}"
     text = f"stop writing to {name} on {joined(state.nodes_with_other_map(name))}, then reconnect the nodes"
     return Step(text, short, ("created-twice",))
@@ -101,32 +101,32 @@ def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | 
         return None
     start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
     short = start if len(down) == 1 else short
-    if _holds_only_copies(state, down, catch_ups):
+    if _holds_last_complete_copy(state, down, catch_ups):
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
         return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
-    if len(down) > 1 or state.conflicts or not state.maps.complete:
+    if len(down) > 1 or state.shard_map_conflicts or not state.maps.complete:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
 
-def _reconnect(state: ClusterState) -> Step | None:
-    if not any(map(state.missing_peers, state.replies)):
+def _step_to_reconnect(state: ClusterState) -> Step | None:
+    if not any(map(state.disconnected_peers, state.replies)):
         return None
     short = "restore the network between the nodes"
     text = f"{short}, and create no database until they reconnect"
     return Step(text, short, (*_SHORTAGES[:2], "not-connected"))
 
 
-def _correct_map(state: ClusterState) -> Step | None:
-    if not state.maps.invalid:
+def _step_to_fix_shard_map(state: ClusterState) -> Step | None:
+    if not state.maps.invalid_databases:
         return None
-    text = f"correct /_node/_local/_dbs/{quote(state.maps.invalid[0], safe='')}"
+    text = f"correct /_node/_local/_dbs/{quote(state.maps.invalid_databases[0], safe='')}"
     return Step(text, "correct the shard map", ("map-invalid",))
 
 
-def _recover_documents(state: ClusterState) -> Step | None:
-    if not state.conflicts:
+def _step_to_recover_documents(state: ClusterState) -> Step | None:
+    if not state.shard_map_conflicts:
         return None
     return Step(f"follow {_RECOVER}", f"see {_RECOVER}", ("map-conflict",))
 
@@ -136,7 +136,7 @@ def _move_shards(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | No
     if not (removed := state.removed_owners) or not state.maps.complete:
         return None
     subcodes = (*_SHORTAGES[:2], "removed-owner")
-    if _holds_only_copies(state, removed, catch_ups):
+    if _holds_last_complete_copy(state, removed, catch_ups):
         names = joined(removed)
         text = (
             f"start {names} with the only copies, and add {'it' if len(removed) == 1 else 'them'}"

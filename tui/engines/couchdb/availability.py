@@ -15,7 +15,7 @@ from cluster.values.members import NodeId
 from tui.engines.couchdb.cluster_state import Absence, ClusterState
 from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered
 from tui.engines.couchdb.replies import NodeReply
-from tui.engines.couchdb.shard_maps import ShardMaps, layout_of
+from tui.engines.couchdb.shard_maps import ShardMaps, to_ring_layout
 from tui.view.format import counted, joined, with_verb
 from tui.view.ring_ranges import below, owners_of
 
@@ -62,13 +62,13 @@ class Shortage(NamedTuple):
         return f"{percent or '<1'}% of database {self.rings[0]}"
 
     @property
-    def extent(self) -> str:
+    def extent_text(self) -> str:
         """The phrase from `share`, followed by the number of other affected databases."""
         others = counted(self.databases - 1, "other database")
         return f"{self.share} and parts of {others}" if self.databases > 1 else self.share
 
     @property
-    def short_extent(self) -> str:
+    def short_extent_text(self) -> str:
         """A short phrase that still covers all affected databases."""
         return f"parts of {self.databases:,} databases" if self.databases > 1 else self.share
 
@@ -78,8 +78,8 @@ def find_shortage(maps: ShardMaps, unusable: frozenset[NodeId], level: Level) ->
     None if there are no such ranges.
     """
     affected: list[Shortage] = []
-    for placement, names in maps.by_placement.items():
-        layout = layout_of(placement)
+    for placement, names in maps.databases_by_placement.items():
+        layout = to_ring_layout(placement)
         if not layout.members or (level and unusable.isdisjoint(layout.members)):
             continue
         needed = (1, layout.quorum, layout.replicas)[level]
@@ -111,7 +111,7 @@ class _Side(NamedTuple):
         return self.shortage.level, self.shortage.share
 
 
-def _find_sides(state: ClusterState) -> list[_Side]:
+def _find_sides_with_shortage(state: ClusterState) -> list[_Side]:
     """Return the sides that have a shortage, with the most severe shortage first."""
     views: dict[frozenset[tuple[NodeId, Absence]], list[NodeReply]] = {}
     for reply in state.replies.values():
@@ -135,7 +135,7 @@ def check_availability(state: ClusterState) -> Finding | None:
     """Return a finding for the most severe shortage that affects the clients of any node, or None
     if there is no shortage.
     """
-    sides = _find_sides(state)
+    sides = _find_sides_with_shortage(state)
     if not sides:
         return None
     worst = sides[0]
@@ -145,26 +145,26 @@ def check_availability(state: ClusterState) -> Finding | None:
     nodes, observers = ordered(shortage.owners), ordered(n for s in alike for n in s.observers)
     is_local = shortage.level < Level.COPY_MISSING and len(observers) < len(state.replies)
     hangs = any(worst.absent[name] == "hung" for name in nodes)
-    effect = _describe_effect(shortage.level, hangs=hangs)
+    effect = _describe_client_impact(shortage.level, hangs=hangs)
     where = f" on {joined(observers)}" if is_local else ""
     short_where = f" on {name_or_count(observers)}" if is_local else ""
-    reason = cause = _describe_reason(nodes, worst.absent)
+    reason = cause = _describe_absence(nodes, worst.absent)
     if shortage.level is Level.NO_QUORUM:
         cause += ", so requests can hang" if hangs else ", so writes return 202"
     others = (s for s in sides if s not in alike and s.shortage.level < Level.COPY_MISSING)
     if other := max(others, key=lambda side: len(side.observers), default=None):
-        other_effect = _describe_effect(other.shortage.level, hangs=hangs).lower()
+        other_effect = _describe_client_impact(other.shortage.level, hangs=hangs).lower()
         cause += f"; on {joined(other.observers)}, {other_effect} for {other.shortage.share}"
     code, subcode = _CODES[shortage.level]
     return Finding(
-        code, f"{effect}{where} for {shortage.extent}", cause, nodes,
+        code, f"{effect}{where} for {shortage.extent_text}", cause, nodes,
         next_step="" if nodes else f"correct /_node/_local/_dbs/{shortage.rings[0]}",
-        short=f"{effect}{short_where} for {shortage.short_extent}", short_cause=reason,
+        short=f"{effect}{short_where} for {shortage.short_extent_text}", short_cause=reason,
         subcode=subcode, rings=shortage.rings, out_of_service=state.in_maintenance,
     )  # fmt: skip
 
 
-def _describe_effect(level: Level, *, hangs: bool) -> str:
+def _describe_client_impact(level: Level, *, hangs: bool) -> str:
     match level:
         case Level.NO_COPY:
             return "Requests hang" if hangs else "Requests fail"
@@ -174,7 +174,7 @@ def _describe_effect(level: Level, *, hangs: bool) -> str:
             return "A copy is missing"
 
 
-def _describe_reason(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence]) -> str:
+def _describe_absence(nodes: tuple[NodeId, ...], absent: Mapping[NodeId, Absence]) -> str:
     clauses = [
         with_verb(names, *predicates)
         for absence, predicates in _PREDICATES.items()

@@ -15,7 +15,7 @@ from msgspec.json import decode
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
-from tui.engines.couchdb.copies import CopyState, Shard
+from tui.engines.couchdb.copies import ReplicaState, Shard
 from tui.engines.couchdb.replies import (
     Changes,
     Checkpoints,
@@ -28,11 +28,11 @@ from tui.engines.couchdb.replies import (
     Welcome,
 )
 from tui.engines.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
-from tui.engines.errors import PollError, SystemTerms
+from tui.engines.errors import PollError, SystemWording
 from tui.engines.http import Decoded, HttpClient
 from tui.engines.poller import Endpoint
 
-TERMS: Final = SystemTerms("CouchDB node", "couchdb")
+TERMS: Final = SystemWording("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"
 _SHARD: Final = rf"{LOCAL}/shards%2F{RANGE}%2F[\w.~%-]+"
 ALLOWED: Final = (
@@ -94,13 +94,13 @@ class CouchNode:
         self._page_size = MAPS_PER_PAGE
 
     async def fetch(self) -> NodeReply:
-        name, version = self._identity = self._identity or await self._identify()
+        name, version = self._identity = self._identity or await self._read_identity()
         self._endpoint.connected = True
         # The maps can take long to read, so the state that changes quickly is read after them.
-        await self._update_maps()
+        await self._update_shard_maps()
         await self._update_stats()
-        status = await self._read_status()
-        membership = await self._get("/_membership", Membership)
+        status = await self._read_up_status()
+        membership = await self._get_json("/_membership", Membership)
         return NodeReply(
             name, self._address, version, membership, status, self._maps,
             self._stats, self._stats_at, self._started_at,
@@ -109,23 +109,23 @@ class CouchNode:
     async def close(self) -> None:
         self._identity, self._stats_at = None, 0
 
-    async def _get(self, path: str, kind: type[Decoded]) -> Decoded:
+    async def _get_json(self, path: str, kind: type[Decoded]) -> Decoded:
         result = await self._http.get_json(self._address, path, kind)
         self._endpoint.extend_timeout(REQUEST_TIMEOUT_S)
         return result
 
-    async def _identify(self) -> tuple[NodeId, str]:
+    async def _read_identity(self) -> tuple[NodeId, str]:
         # CouchDB verifies a password on every path, and any user may request this one.
-        welcome = await self._get("/", Welcome)
+        welcome = await self._get_json("/", Welcome)
         try:
-            return (await self._get(LOCAL, NodeName)).name, welcome.version
+            return (await self._get_json(LOCAL, NodeName)).name, welcome.version
         except PollError as error:
             if error.kind == "auth" and not error.retry:
                 detail = f"the user is not a server admin on {self._address}"
                 raise PollError("auth", f"{detail}; only admins can read shard maps") from None
             raise
 
-    async def _read_status(self) -> str:
+    async def _read_up_status(self) -> str:
         status, body = await self._http.request(self._address, "/_up")
         try:
             return decode(body, type=UpStatus).status
@@ -137,15 +137,15 @@ class CouchNode:
         if clock.now() - self._stats_at < STATS_INTERVAL_US:
             return
         previous, requested_at = self._stats, clock.now()
-        self._stats = await self._get(f"{LOCAL}/_system", SystemStats)
+        self._stats = await self._get_json(f"{LOCAL}/_system", SystemStats)
         self._stats_at = clock.now()
         started_at = self._stats_at - self._stats.uptime * 1_000_000
         tolerance = START_TOLERANCE_US + self._stats_at - requested_at
         if self._stats.uptime < previous.uptime or started_at - self._started_at > tolerance:
             self._started_at = started_at
 
-    async def _update_maps(self) -> None:
-        info = await self._get(f"{LOCAL}/_dbs", FileInfo)
+    async def _update_shard_maps(self) -> None:
+        info = await self._get_json(f"{LOCAL}/_dbs", FileInfo)
         if info.uuid != self._maps_uuid or info.update_seq < self._maps_seq:
             # The file is new or was restored from a backup, so its sequence numbers have changed.
             self._maps_uuid, self._maps_seq, self._changed = info.uuid, 0, {}
@@ -153,12 +153,12 @@ class CouchNode:
         for _ in range(PAGES_PER_POLL):
             if self._maps_seq >= info.update_seq or clock.now() >= deadline:
                 break
-            await self._read_page(info.update_seq)
+            await self._read_shard_map_page(info.update_seq)
         if self._changed is not None:
             self._maps = ShardMaps(self._changed, complete=self._maps_seq >= info.update_seq)
             self._changed = None
 
-    async def _read_page(self, update_seq: int) -> None:
+    async def _read_shard_map_page(self, update_seq: int) -> None:
         if self._changed is None:
             self._changed = dict(self._maps.by_database)
         size, requested_at = self._page_size, clock.now()
@@ -166,7 +166,7 @@ class CouchNode:
         self._endpoint.extend_timeout(PAGE_TIMEOUT_S + REQUEST_TIMEOUT_S)
         try:
             async with asyncio.timeout(PAGE_TIMEOUT_S):
-                changes = (await self._get(f"{LOCAL}/_dbs/_changes?{query}", Changes)).results
+                changes = (await self._get_json(f"{LOCAL}/_dbs/_changes?{query}", Changes)).results
         except TimeoutError:
             self._page_size = MAPS_PER_PAGE_MIN
             return
@@ -186,24 +186,24 @@ def _shard_path(shard: Shard) -> str:
     return f"{LOCAL}/{quote(f'shards/{shard.range}/{shard.database}{shard.suffix}', safe='')}"
 
 
-async def read_copy(http: HttpClient, address: Address, shard: Shard) -> CopyState:
+async def read_copy(http: HttpClient, address: Address, shard: Shard) -> ReplicaState:
     """Read the document count and update sequence of a shard's replica on one node. Raises
     PollError on failure.
     """
     status, body = await http.request(address, _shard_path(shard))
     if status == 404:
-        return CopyState()
+        return ReplicaState()
     try:
         info = decode(body, type=FileInfo)
     except ValueError:
         detail = f"HTTP {status} for range {shard.range} of database {shard.database}"
         raise PollError("other", detail) from None
-    return CopyState(info.uuid, info.doc_count + info.doc_del_count, info.update_seq)
+    return ReplicaState(info.uuid, info.doc_count + info.doc_del_count, info.update_seq)
 
 
 async def read_checkpoints(
-    http: HttpClient, address: Address, shard: Shard, copy: CopyState
-) -> CopyState:
+    http: HttpClient, address: Address, shard: Shard, copy: ReplicaState
+) -> ReplicaState:
     """Read a replica's checkpoints and the sequence number of its last change, and return `copy`
     with these values added.
 
@@ -216,5 +216,5 @@ async def read_checkpoints(
     checkpoints = await http.get_json(address, path + _CHECKPOINTS, Checkpoints)
     return copy._replace(
         last_change=max((change.seq for change in changes.results), default=0),
-        received=checkpoints.received_by(copy.uuid),
+        received=checkpoints.received_seq_by_source(copy.uuid),
     )

@@ -59,12 +59,12 @@ class ClusterState:
         self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
 
     @cached_property
-    def conflicts(self) -> dict[str, tuple[str, ...]]:
+    def shard_map_conflicts(self) -> dict[str, tuple[str, ...]]:
         """The losing revisions of each database whose shard map has a conflict."""
         return {
             name: reply.maps.by_database[name].conflicts
             for reply in self.replies.values()
-            for name in reply.maps.conflicted
+            for name in reply.maps.conflicted_databases
         }
 
     @cached_property
@@ -73,9 +73,9 @@ class ClusterState:
         return differing_databases(tuple(self._complete.values()))
 
     @cached_property
-    def created_twice(self) -> list[str]:
+    def databases_created_twice(self) -> list[str]:
         """The databases that were created separately on disconnected nodes."""
-        if not any(map(self.missing_peers, self.replies)):
+        if not any(map(self.disconnected_peers, self.replies)):
             return []
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [
@@ -93,11 +93,11 @@ class ClusterState:
             found = maps.by_database.get(database)
             holders.setdefault(found.revision if found else None, []).append(name)
         lacking = holders.pop(None, [])
-        if lacking and database not in self.created_twice:
+        if lacking and database not in self.databases_created_twice:
             return tuple(lacking)
         return tuple(min(reversed(holders.values()), key=len))
 
-    def is_alone(self, name: NodeId) -> bool:
+    def are_all_peers_down(self, name: NodeId) -> bool:
         """Return whether the cluster has other members, and all of them are down."""
         return 0 < len(self.members - {name}) == len(self.down)
 
@@ -114,7 +114,7 @@ class ClusterState:
         reply = self.replies.get(owner)
         return "maintenance" if reply is not None and reply.status == MAINTENANCE else None
 
-    def missing_peers(self, name: NodeId) -> list[NodeId]:
+    def disconnected_peers(self, name: NodeId) -> list[NodeId]:
         """Return the running members that the member `name` isn't connected to. `name` must have
         responded to the poll.
         """

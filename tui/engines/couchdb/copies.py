@@ -48,7 +48,7 @@ class Shard(NamedTuple):
     range: str
 
 
-class CopyState(NamedTuple):
+class ReplicaState(NamedTuple):
     """The state of one node's copy of a shard. The defaults describe a missing file."""
 
     uuid: str = ""
@@ -63,7 +63,7 @@ class CopyState(NamedTuple):
     """The checkpoint for each other copy, by the UUID of that copy."""
 
 
-class Lag(NamedTuple):
+class ReplicaLag(NamedTuple):
     """The replication lag of one replica of a shard."""
 
     shard: Shard
@@ -72,7 +72,7 @@ class Lag(NamedTuple):
     """Number of missing documents, or 0 if only the checkpoints are behind."""
 
 
-class _Goal(NamedTuple):
+class _CatchUpTarget(NamedTuple):
     since: int
     documents: int
     sequences: dict[str, int]
@@ -80,7 +80,7 @@ class _Goal(NamedTuple):
     """Time at which the round was planned, or 0 if an owner couldn't be read."""
 
 
-class Verification(NamedTuple):
+class CatchUpVerification(NamedTuple):
     """The check that all copies on one node have caught up."""
 
     since: int
@@ -88,10 +88,10 @@ class Verification(NamedTuple):
     """The copies that aren't known to have caught up, each with the number of missing documents."""
 
 
-Readings = Mapping[NodeId, CopyState]
+Readings = Mapping[NodeId, ReplicaState]
 
 
-class CopyTracker:
+class ReplicaTracker:
     """A tracker for the replication state of all shard replicas, which are read in successive
     polling rounds.
     """
@@ -103,33 +103,33 @@ class CopyTracker:
         """Number of ranges in the current pass."""
         self.passes = 0
         """Number of passes in which every range has had its turn."""
-        self.verifications: dict[NodeId, Verification] = {}
+        self.verifications: dict[NodeId, CatchUpVerification] = {}
         self._urgent: dict[Shard, None] = {}
         """The shards that a verification needs to read. They come before those in `_queue`."""
         self._counts: dict[Shard, int] = {}
         """The highest document count of each shard with a goal, when the shard was last read."""
         self._queue: deque[Shard] = deque()
         self._pass_at = self._round_at = self._first_round_at = 0
-        self._goals: dict[Shard, dict[NodeId, _Goal]] = {}
+        self._goals: dict[Shard, dict[NodeId, _CatchUpTarget]] = {}
         """The goals of each shard. The shard that was read longest ago comes first."""
-        self._lags: dict[Shard, list[Lag]] = {}
+        self._lags: dict[Shard, list[ReplicaLag]] = {}
         self._in_sync: dict[Shard, int] = {}
-        """The `_signature` of each shard whose counts and checkpoints matched when it was read."""
+        """The `_hash_update_sequences` of each shard whose counts and checkpoints matched when it was read."""
 
     @property
-    def lags(self) -> list[Lag]:
+    def lags(self) -> list[ReplicaLag]:
         """The lag of each replica that was behind when it was last read."""
         return [lag for lags in self._lags.values() for lag in lags]
 
     @property
-    def compared(self) -> int:
+    def scheduled_range_count(self) -> int:
         """Number of ranges that have been scheduled for reading in the current pass over all
         ranges.
         """
         return self.total - len(self._queue)
 
     @property
-    def measuring(self) -> bool:
+    def is_first_result_pending(self) -> bool:
         """Whether the first polling round hasn't finished yet, or its result still needs to be
         confirmed.
         """
@@ -149,7 +149,7 @@ class CopyTracker:
             for name, owners in each.placement.ranges
             if node in owners
         }
-        self.verifications[node] = Verification(at, pending)
+        self.verifications[node] = CatchUpVerification(at, pending)
         self._urgent |= dict.fromkeys(pending)
 
     def plan_round(self, maps: ShardMaps, at: int) -> dict[Shard, tuple[NodeId, ...]] | None:
@@ -160,7 +160,7 @@ class CopyTracker:
             return None
         self._round_at = at
         if not self._queue and at - self._pass_at >= PASS_INTERVAL_US:
-            self._start_pass(maps, at)
+            self._start_range_scan(maps, at)
         limit = ROUND_RANGES if self.rounds else FIRST_ROUND_RANGES
         if not self.verifications:
             self._urgent.clear()
@@ -170,9 +170,9 @@ class CopyTracker:
         while self._queue and (len(shards) < limit or self._queue[0] in shards):
             shards[self._queue.popleft()] = None
             self.passes += not self._queue
-        return {shard: _owners(shard, maps) for shard in shards}
+        return {shard: _shard_owners(shard, maps) for shard in shards}
 
-    def _start_pass(self, maps: ShardMaps, at: int) -> None:
+    def _start_range_scan(self, maps: ShardMaps, at: int) -> None:
         self._queue = deque(
             Shard(database, each.suffix, name)
             for database, each in maps.by_database.items()
@@ -188,7 +188,9 @@ class CopyTracker:
         """
         has_changes = len(copies) > 1 and any(copy.update_seq for copy in copies.values())
         is_wanted = bool(self.rounds) or not self.verifications.keys().isdisjoint(copies)
-        return is_wanted and has_changes and self._in_sync.get(shard) != _signature(copies)
+        return (
+            is_wanted and has_changes and self._in_sync.get(shard) != _hash_update_sequences(copies)
+        )
 
     def record_round(
         self, plan: Mapping[Shard, Collection[NodeId]], readings: Mapping[Shard, Readings], at: int
@@ -217,28 +219,28 @@ class CopyTracker:
         is_busy = most > self._counts.pop(shard, most)
         is_complete = copies.keys() >= {*owners}
         latest = {copy.uuid: copy.last_change for copy in copies.values()}
-        current = _Goal(at, most, latest, self._round_at if is_complete else 0)
-        goals: dict[NodeId, _Goal] = {}
-        lags: list[Lag] = []
+        current = _CatchUpTarget(at, most, latest, self._round_at if is_complete else 0)
+        goals: dict[NodeId, _CatchUpTarget] = {}
+        lags: list[ReplicaLag] = []
         for node, copy in copies.items():
             goal, missing = previous.get(node, current), most - copy.documents
             was_behind = any(lag.node == node for lag in old_lags)
             if was_behind and not is_complete and copy.documents < goal.documents:
                 # The copy with the missing documents can't be read, but they are still missing.
                 goals[node] = goal
-                lags.append(Lag(shard, node, max(missing, goal.documents - copy.documents)))
-            elif _reaches(copy, current, current):
-                self._confirm(shard, node, current)
-            elif _reaches(copy, goal, current):
+                lags.append(ReplicaLag(shard, node, max(missing, goal.documents - copy.documents)))
+            elif _has_caught_up(copy, current, current):
+                self._mark_replica_verified(shard, node, current)
+            elif _has_caught_up(copy, goal, current):
                 goals[node] = current
                 is_close = is_busy or missing <= TRAILING_DOCUMENTS_MAX
                 if is_close and at - goal.since < CHECKPOINT_GRACE_US:
-                    self._confirm(shard, node, goal)
+                    self._mark_replica_verified(shard, node, goal)
             else:
                 goals[node] = goal
                 lacks_documents = copy.documents < min(goal.documents, most)
                 if at - goal.since >= (COUNT_GRACE_US if lacks_documents else CHECKPOINT_GRACE_US):
-                    lags.append(Lag(shard, node, missing))
+                    lags.append(ReplicaLag(shard, node, missing))
             if node in goals and (verification := self.verifications.get(node)):
                 is_far = missing > TRAILING_DOCUMENTS_MAX and not is_busy
                 is_overdue = at - goals[node].since >= CHECKPOINT_GRACE_US
@@ -250,15 +252,15 @@ class CopyTracker:
             self._goals[shard], self._counts[shard] = goals, most
             self._in_sync.pop(shard, None)
         elif any(latest.values()):
-            self._in_sync[shard] = _signature(copies)
+            self._in_sync[shard] = _hash_update_sequences(copies)
 
-    def _confirm(self, shard: Shard, node: NodeId, reached: _Goal) -> None:
+    def _mark_replica_verified(self, shard: Shard, node: NodeId, reached: _CatchUpTarget) -> None:
         verification = self.verifications.get(node)
         if verification is not None and reached.planned_at >= verification.since:
             verification.pending.pop(shard, None)
 
 
-def _reaches(copy: CopyState, goal: _Goal, current: _Goal) -> bool:
+def _has_caught_up(copy: ReplicaState, goal: _CatchUpTarget, current: _CatchUpTarget) -> bool:
     """Return whether a replica has caught up to the document count and sequence numbers in `goal`.
 
     Each target is capped at its value in `current`, so the replica only needs the data that the
@@ -271,11 +273,11 @@ def _reaches(copy: CopyState, goal: _Goal, current: _Goal) -> bool:
     )
 
 
-def _signature(copies: Readings) -> int:
+def _hash_update_sequences(copies: Readings) -> int:
     return hash(frozenset((copy.uuid, copy.update_seq) for copy in copies.values()))
 
 
-def _owners(shard: Shard, maps: ShardMaps) -> tuple[NodeId, ...]:
+def _shard_owners(shard: Shard, maps: ShardMaps) -> tuple[NodeId, ...]:
     """Return the owners of a shard, or no nodes if the shard no longer exists."""
     current = maps.by_database.get(shard.database)
     if current is None or current.suffix != shard.suffix:

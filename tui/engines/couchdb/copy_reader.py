@@ -10,7 +10,7 @@ from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.client import read_checkpoints, read_copy
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import CopyState, CopyTracker, Shard
+from tui.engines.couchdb.copies import ReplicaState, ReplicaTracker, Shard
 from tui.engines.errors import PollError
 from tui.engines.http import HttpClient
 
@@ -20,20 +20,20 @@ COPY_TIMEOUT_S: Final = 10.0
 Plan = Mapping[Shard, tuple[NodeId, ...]]
 
 
-class CopyReader:
+class ReplicaReader:
     """A reader that runs the polling rounds that a `CopyTracker` plans. It sends one request at a
     time to each node.
     """
 
-    def __init__(self, http: HttpClient, tracker: CopyTracker) -> None:
+    def __init__(self, http: HttpClient, tracker: ReplicaTracker) -> None:
         self.failures: dict[NodeId, str] = {}
         """The reason why a copy on each node couldn't be read, in the last round that had copies."""
         self._http, self._tracker = http, tracker
         self._task: asyncio.Task[None] | None = None
 
-    async def advance(self, state: ClusterState, wait_s: float) -> None:
+    async def run_round_if_due(self, state: ClusterState, wait_s: float) -> None:
         """Start a round if one is due, and wait up to `wait_s` seconds for the current round."""
-        self._collect()
+        self._reap_finished_round()
         if self._task is None:
             plan = self._tracker.plan_round(state.maps, clock.now())
             if plan is None:
@@ -41,22 +41,22 @@ class CopyReader:
             addresses = {name: reply.address for name, reply in state.replies.items()}
             self._task = asyncio.create_task(self._run_round(plan, addresses))
         await asyncio.wait([self._task], timeout=wait_s)
-        self._collect()
+        self._reap_finished_round()
 
-    def _collect(self) -> None:
+    def _reap_finished_round(self) -> None:
         """Release a finished round, and raise its exception if it has one."""
         if self._task is not None and self._task.done():
             task, self._task = self._task, None
             task.result()
 
     async def _run_round(self, plan: Plan, addresses: Mapping[NodeId, Address]) -> None:
-        readings: dict[Shard, dict[NodeId, CopyState]] = {shard: {} for shard in plan}
+        readings: dict[Shard, dict[NodeId, ReplicaState]] = {shard: {} for shard in plan}
         failures: dict[NodeId, str] = {}
         slow: set[NodeId] = set()
         incomplete: set[Shard] = set()
 
         async def read_all(
-            node: NodeId, shards: Plan, read: Callable[[NodeId, Shard], Awaitable[CopyState]]
+            node: NodeId, shards: Plan, read: Callable[[NodeId, Shard], Awaitable[ReplicaState]]
         ) -> None:
             for shard in [shard for shard, owners in shards.items() if node in owners]:
                 try:
@@ -71,10 +71,10 @@ class CopyReader:
                     slow.add(node)
                 incomplete.add(shard)
 
-        def counts(node: NodeId, shard: Shard) -> Awaitable[CopyState]:
+        def counts(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
             return read_copy(self._http, addresses[node], shard)
 
-        def checkpoints(node: NodeId, shard: Shard) -> Awaitable[CopyState]:
+        def checkpoints(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
             return read_checkpoints(self._http, addresses[node], shard, readings[shard][node])
 
         await asyncio.gather(*(read_all(node, plan, counts) for node in addresses))

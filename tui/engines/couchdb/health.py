@@ -36,11 +36,11 @@ RISKS: Final = frozenset((
 
 
 def check_cluster(
-    state: ClusterState, differing: Sequence[str], catch_ups: Sequence[CatchUp]
+    state: ClusterState, differing_names: Sequence[str], catch_ups: Sequence[CatchUp]
 ) -> Iterator[CandidateFinding]:
     """Yield the problems of a cluster, most severe first.
 
-    `differing` lists the databases whose shard maps differ between nodes. The database whose maps
+    `differing_names` lists the databases whose shard maps differ between nodes. The database whose maps
     have differed for the longest time comes first.
     """
     by_subcode: dict[str, list[CandidateFinding]] = {}
@@ -55,12 +55,12 @@ def check_cluster(
             CandidateFinding(shortage, SETTLE_US, report_at_once=passes)
         ]
     yield from by_subcode.get("no-live-copy", ())
-    yield from _check_conflicts(state)
-    yield from _check_created_twice(state)
+    yield from _check_map_conflicts(state)
+    yield from _check_databases_created_twice(state)
     yield from by_subcode.get("below-quorum", ())
     yield from _check_invalid_maps(state)
     yield from _check_connections(state)
-    yield from _check_map_differences(state, differing)
+    yield from _check_map_differences(state, differing_names)
     yield from _check_hung_nodes(state)
     yield from by_subcode.get("copies-down", ())
     if not explained.issuperset(state.removed_owners):
@@ -78,19 +78,19 @@ def check_cluster(
 # --- shard maps ------------------------------------------------------------------------------------
 
 
-def _check_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := first_databases(state.conflicts):
+def _check_map_conflicts(state: ClusterState) -> Iterator[CandidateFinding]:
+    if rings := first_databases(state.shard_map_conflicts):
         name, short_cause = rings[0], "its shard map has a conflict"
         finding = Finding(
-            "data-lost", f"Documents can be missing from {describe_databases(state.conflicts)}",
-            f"a conflict in the shard map hides revision {state.conflicts[name][0]}",
+            "data-lost", f"Documents can be missing from {describe_databases(state.shard_map_conflicts)}",
+            f"a conflict in the shard map hides revision {state.shard_map_conflicts[name][0]}",
             short_cause=short_cause, subcode="map-conflict", rings=rings,
         )  # fmt: skip
         yield CandidateFinding(finding)
 
 
-def _check_created_twice(state: ClusterState) -> Iterator[CandidateFinding]:
-    if names := state.created_twice:
+def _check_databases_created_twice(state: ClusterState) -> Iterator[CandidateFinding]:
+    if names := state.databases_created_twice:
         nodes = state.nodes_with_other_map(names[0])
         finding = Finding(
             "data-diverges", f"Some writes to {describe_databases(names)} will be hidden",
@@ -101,9 +101,9 @@ def _check_created_twice(state: ClusterState) -> Iterator[CandidateFinding]:
 
 
 def _check_map_differences(
-    state: ClusterState, differing: Sequence[str]
+    state: ClusterState, differing_names: Sequence[str]
 ) -> Iterator[CandidateFinding]:
-    names = [name for name in differing if name not in state.created_twice]
+    names = [name for name in differing_names if name not in state.databases_created_twice]
     if not names:
         return
     name, nodes = names[0], state.nodes_with_other_map(names[0])
@@ -119,8 +119,8 @@ def _check_map_differences(
 
 
 def _check_invalid_maps(state: ClusterState) -> Iterator[CandidateFinding]:
-    if rings := first_databases(state.maps.invalid):
-        impact = f"Requests for {describe_databases(state.maps.invalid)} can reach the wrong nodes"
+    if rings := first_databases(state.maps.invalid_databases):
+        impact = f"Requests for {describe_databases(state.maps.invalid_databases)} can reach the wrong nodes"
         finding = Finding(
             "owners-disagree", impact, "by_node and by_range in its shard map don't match",
             subcode="map-invalid", rings=rings,
@@ -133,9 +133,9 @@ def _check_removed_owners(state: ClusterState) -> Iterator[CandidateFinding]:
     if shortage := find_shortage(state.maps, frozenset(removed), Level.COPY_MISSING):
         reason = with_verb(removed, "was removed", "were removed")
         finding = Finding(
-            "copies-missing", f"A former member owns a copy of {shortage.extent}",
+            "copies-missing", f"A former member owns a copy of {shortage.extent_text}",
             f"{reason} from _nodes, but not from the shard maps", removed,
-            short=f"A former member owns {shortage.short_extent}", short_cause=reason,
+            short=f"A former member owns {shortage.short_extent_text}", short_cause=reason,
             subcode="removed-owner", rings=shortage.rings,
         )  # fmt: skip
         yield CandidateFinding(finding)
@@ -169,7 +169,7 @@ def _check_catch_ups(
     stale = [
         each
         for each in catch_ups
-        if not (each.is_done or each.in_maintenance or state.missing_peers(each.node))
+        if not (each.is_done or each.in_maintenance or state.disconnected_peers(each.node))
         and (each.is_behind or not each.blockers)
         and each.databases
     ]
@@ -215,7 +215,7 @@ def _maintenance_finding(state: ClusterState, catch_ups: Sequence[CatchUp]) -> C
 
 
 def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
-    missing = {name: peers for name in state.replies if (peers := state.missing_peers(name))}
+    missing = {name: peers for name in state.replies if (peers := state.disconnected_peers(name))}
     if not missing:
         return
     sides = connected_components(

@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import CopyTracker
+from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.phrases import first_databases, ordered
-from tui.engines.couchdb.shard_maps import ShardMaps, new_owners
+from tui.engines.couchdb.shard_maps import ShardMaps, find_added_owners
 from tui.view.format import counted, joined
 
 START: Final = "Start the node"
@@ -64,7 +64,7 @@ class RecoveryMonitor:
     up.
     """
 
-    def __init__(self, copies: CopyTracker) -> None:
+    def __init__(self, copies: ReplicaTracker) -> None:
         self._copies = copies
         self._away: set[NodeId] = set()
         """The members that might have missed writes, and whose verification hasn't started."""
@@ -76,20 +76,20 @@ class RecoveryMonitor:
     def start_verifications(self, state: ClusterState, at: int) -> None:
         """Start verifying the copies of the nodes that need it, and stop where it isn't possible."""
         verifications = self._copies.verifications
-        self._away |= self._find_interrupted(state)
+        self._away |= self._nodes_needing_catch_up(state)
         self._away |= {lag.node for lag in self._copies.lags}.union(
             state.in_maintenance
         ).difference(verifications)
         self._away &= state.members
         for name in (*self._away, *verifications):
-            if name not in state.replies or _find_blockers(state, name):
+            if name not in state.replies or _find_verification_blockers(state, name):
                 verifications.pop(name, None)
                 self._away |= {name} & state.members
             elif name in self._away and state.maps.complete:
                 self._away.remove(name)
                 self._copies.verify(name, state.maps, at)
 
-    def _find_interrupted(self, state: ClusterState) -> set[NodeId]:
+    def _nodes_needing_catch_up(self, state: ClusterState) -> set[NodeId]:
         """Return the members that are absent, have restarted, or were assigned new copies."""
         names = {name for name in state.members if _absence_stage(state, name)}
         started_at = {name: reply.started_at for name, reply in state.replies.items()}
@@ -97,11 +97,11 @@ class RecoveryMonitor:
         self._started_at = {n: at for n, at in self._started_at.items() if n in state.members}
         self._started_at |= started_at
         if state.maps.complete and state.maps is not self._maps:
-            names |= new_owners(self._maps or state.maps, state.maps)
+            names |= find_added_owners(self._maps or state.maps, state.maps)
             self._maps = state.maps
         return names
 
-    def measure(self, state: ClusterState, at: int) -> list[CatchUp]:
+    def measure_catch_ups(self, state: ClusterState, at: int) -> list[CatchUp]:
         """Return the progress of each responding node that is catching up.
 
         A finished catch-up is returned once, or for as long as the node is in maintenance mode.
@@ -124,7 +124,7 @@ class RecoveryMonitor:
             progress[name] = amounts, since if before == amounts else at
             catch_up = CatchUp(
                 name, total, *amounts, first_databases(s.database for s in behind or pending),
-                _find_blockers(state, name), name in state.in_maintenance, bool(behind),
+                _find_verification_blockers(state, name), name in state.in_maintenance, bool(behind),
                 is_stalled=bool(behind) and at - progress[name][1] >= STALL_US,
             )  # fmt: skip
             if catch_up.is_done and not catch_up.in_maintenance:
@@ -142,7 +142,7 @@ class RecoveryMonitor:
         for name in ordered({*self._away, *by_node}):
             if absence := _absence_stage(state, name):
                 yield absence
-            elif name in state.replies and state.is_alone(name):
+            elif name in state.replies and state.are_all_peers_down(name):
                 detail = f"No other member is running for {name} to connect to."
                 yield RecoveryStage(name, RECONNECT, "waiting", detail)
             if name in by_node and name in counts and not absence:
@@ -152,7 +152,7 @@ class RecoveryMonitor:
                 yield _copies_stage(name, "waiting", detail, 0, counts[name])
 
 
-def _find_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
+def _find_verification_blockers(state: ClusterState, name: NodeId) -> tuple[NodeId, ...]:
     """Return the nodes whose absence makes it impossible to verify the copies on `name`.
 
     Any node that shares a range with `name` can hold writes that no other node has. A removed owner
@@ -171,7 +171,7 @@ def _absence_stage(state: ClusterState, name: NodeId) -> RecoveryStage | None:
     if name not in state.replies:
         return None
     # A node on the larger side of a split has not failed, although it also lacks peers.
-    missing = len(state.missing_peers(name))
+    missing = len(state.disconnected_peers(name))
     if missing and 2 * missing >= len(state.members & state.connected):
         detail = f"By default, CouchDB tries to reconnect to {name} every 37 seconds."
         return RecoveryStage(name, RECONNECT, "running", detail)

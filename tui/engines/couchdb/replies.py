@@ -101,7 +101,7 @@ class CheckpointRow(Struct, frozen=True):
 class Checkpoints(Struct, frozen=True):
     rows: list[CheckpointRow]
 
-    def received_by(self, uuid: str) -> dict[str, int]:
+    def received_seq_by_source(self, uuid: str) -> dict[str, int]:
         """Return the highest sequence number that the replica `uuid` has received from each other
         replica, keyed by the source's UUID.
         """

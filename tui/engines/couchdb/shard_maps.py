@@ -17,7 +17,7 @@ from msgspec.json import decode
 
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
-from tui.engines.checks import quorum_of
+from tui.engines.checks import quorum_size
 from tui.view.ring_ranges import build_layout
 
 RING_TERMS: Final = RingTerms("database", "shard range", "copy", "document id")
@@ -72,7 +72,7 @@ def parse_shard_map(document: Raw | bytes) -> ShardMap:
     except ValueError:
         return ShardMap("", "", Placement(()), valid=False)
     function = parsed.props.hash if parsed.props else None
-    placement, valid = _intern(
+    placement, valid = _parse_placement(
         tuple((name, tuple(owners)) for name, owners in parsed.by_range.items()),
         tuple((node, tuple(ranges)) for node, ranges in parsed.by_node.items()),
         "crc32" if function is None else "crc32-partition" if function == _PARTITION_HASH else "",
@@ -81,7 +81,7 @@ def parse_shard_map(document: Raw | bytes) -> ShardMap:
 
 
 @lru_cache(maxsize=1_024)
-def _intern(
+def _parse_placement(
     by_range: tuple[tuple[str, tuple[NodeId, ...]], ...],
     by_node: tuple[tuple[NodeId, tuple[str, ...]], ...],
     hash_function: str,
@@ -100,7 +100,7 @@ def _intern(
 
 
 @lru_cache(maxsize=1_024)
-def layout_of(placement: Placement, members: frozenset[NodeId] = frozenset()) -> RingLayout:
+def to_ring_layout(placement: Placement, members: frozenset[NodeId] = frozenset()) -> RingLayout:
     """Convert a placement to a ring layout. Nodes in `members` are included even if they own no
     range.
 
@@ -116,7 +116,7 @@ def layout_of(placement: Placement, members: frozenset[NodeId] = frozenset()) ->
     }
     copies = max(1, *map(len, owners_by_end.values()))
     template = RingLayout(
-        (), (), (), 0, HIGHEST, copies, quorum_of(copies), placement.hash_function, RING_TERMS,
+        (), (), (), 0, HIGHEST, copies, quorum_size(copies), placement.hash_function, RING_TERMS,
         hex_digits=8,
     )  # fmt: skip
     return build_layout(template, owners_by_end, members)
@@ -137,7 +137,7 @@ class ShardMaps:
         self._rings: tuple[object, dict[str, RingLayout]] = None, {}
 
     @cached_property
-    def by_placement(self) -> dict[Placement, list[str]]:
+    def databases_by_placement(self) -> dict[Placement, list[str]]:
         """The database names grouped by placement. Each group is sorted by `display_order`."""
         groups: dict[Placement, list[str]] = {}
         for name in sorted(self.by_database, key=display_order):
@@ -148,26 +148,26 @@ class ShardMaps:
     def copy_counts(self) -> dict[NodeId, int]:
         """The number of shard copies that each owner has."""
         counts: dict[NodeId, int] = {}
-        for placement, databases in self.by_placement.items():
+        for placement, databases in self.databases_by_placement.items():
             for _, owners in placement.ranges:
                 for owner in owners:
                     counts[owner] = counts.get(owner, 0) + len(databases)
         return counts
 
     @cached_property
-    def conflicted(self) -> list[str]:
+    def conflicted_databases(self) -> list[str]:
         """The names of the databases whose shard maps have conflicting revisions."""
         return [name for name, each in self.by_database.items() if each.conflicts]
 
     @cached_property
-    def invalid(self) -> list[str]:
+    def invalid_databases(self) -> list[str]:
         """The databases whose maps aren't valid."""
         return [name for name, each in self.by_database.items() if not each.valid]
 
     @cached_property
     def _owner_sets(self) -> frozenset[tuple[NodeId, ...]]:
         return frozenset(
-            owners for placement in self.by_placement for _, owners in placement.ranges
+            owners for placement in self.databases_by_placement for _, owners in placement.ranges
         )
 
     def co_owners(self, names: Collection[NodeId]) -> set[NodeId]:
@@ -182,8 +182,8 @@ class ShardMaps:
         if self._rings[0] != (members, only):
             rings = {
                 name: layout
-                for placement, names in self.by_placement.items()
-                for layout in [layout_of(placement, members)]
+                for placement, names in self.databases_by_placement.items()
+                for layout in [to_ring_layout(placement, members)]
                 for name in names
                 if only in ("", name)
             }
@@ -200,7 +200,7 @@ def have_separate_origins(versions: Collection[ShardMap]) -> bool:
     return len(first_revisions) > 1 or len({each.suffix for each in versions}) > 1
 
 
-def new_owners(old: ShardMaps, new: ShardMaps) -> set[NodeId]:
+def find_added_owners(old: ShardMaps, new: ShardMaps) -> set[NodeId]:
     """Return the nodes that `new` adds to a range that already exists in `old`."""
     changes = {
         (before.placement, after.placement)

@@ -75,7 +75,7 @@ class BootGate:
         """Earliest time of the next connection, or None if no boot is being awaited."""
 
     @property
-    def is_waiting(self) -> bool:
+    def is_awaiting_boot(self) -> bool:
         """Whether the node has started, and the end of its boot hasn't been confirmed directly."""
         return self._connect_at is not None
 
@@ -83,7 +83,7 @@ class BootGate:
         """Treat the node as booting when it next responds, because it is new or has exited."""
         self._is_expected, self._connect_at, self.progress = True, None, None
 
-    def admit(self, creation: int) -> None:
+    def raise_if_booting(self, creation: int) -> None:
         """Raise BootingError unless the handshake with this creation of the node may complete."""
         if self._is_expected or self._creation not in (None, creation):
             self._connect_at, self.progress = self._clock() + BOOT_WAIT_S, None
@@ -91,17 +91,17 @@ class BootGate:
         if self._connect_at is not None and self._clock() < self._connect_at:
             raise BootingError(self._node)
 
-    def record_relayed(self, progress: BootProgress) -> None:
+    def record_relayed_progress(self, progress: BootProgress) -> None:
         """Allow or postpone the next connection, given the progress that a peer has read."""
         self.progress = progress
         self._connect_at = self._clock() + (BOOT_WAIT_S if self._is_booting(progress) else 0.0)
 
-    def confirm(self, progress: BootProgress | None) -> None:
+    def confirm_boot_finished(self, progress: BootProgress | None) -> None:
         """End the wait, given the progress that was read over a new connection. Raises BootingError
         if the node is still booting.
         """
         if progress is not None and self._is_booting(progress):
-            self.record_relayed(progress)
+            self.record_relayed_progress(progress)
             raise BootingError(self._node)
         self._connect_at = self.progress = None
 

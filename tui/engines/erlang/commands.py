@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from enum import Enum
 from typing import Final
 
-from tui.engines.erlang.replies import BeamAnswers
+from tui.engines.erlang.replies import BeamNodeState
 
 _ERLANG_KEYWORDS: Final = frozenset(
     {
@@ -28,7 +28,7 @@ class Shell(Enum):
     ERLANG = "erl"
     ELIXIR = "iex"
 
-    def atom(self, name: str) -> str:
+    def format_atom(self, name: str) -> str:
         """Format an atom, such as a node name, with quotes where the language requires them."""
         is_plain = _PLAIN_ATOM.fullmatch(name) is not None
         escaped = name.replace("\\", "\\\\")
@@ -38,34 +38,34 @@ class Shell(Enum):
         escaped = escaped.replace("'", "\\'")
         return name if is_plain and name not in _ERLANG_KEYWORDS else f"'{escaped}'"
 
-    def atoms(self, names: Sequence[str]) -> str:
+    def format_atom_list(self, names: Sequence[str]) -> str:
         """Format a list of atoms."""
-        return f"[{', '.join(map(self.atom, names))}]"
+        return f"[{', '.join(map(self.format_atom, names))}]"
 
     def call(self, module: str, function: str, *arguments: str) -> str:
         """Format a call of an Erlang function. The arguments must already be formatted."""
         separator = "." if self is Shell.ELIXIR else ":"
-        return f"{self.atom(module)}{separator}{function}({', '.join(arguments)})"
+        return f"{self.format_atom(module)}{separator}{function}({', '.join(arguments)})"
 
     def connect_node(self, node: str) -> str:
-        return self.call("net_kernel", "connect_node", self.atom(node))
+        return self.call("net_kernel", "connect_node", self.format_atom(node))
 
-    def start_applications(self, names: Sequence[str]) -> str:
+    def format_start_applications(self, names: Sequence[str]) -> str:
         """Format an expression that starts the applications and their dependencies."""
         if len(names) == 1:
-            return self.call("application", "ensure_all_started", self.atom(names[0]))
+            return self.call("application", "ensure_all_started", self.format_atom(names[0]))
         if self is Shell.ELIXIR:
-            return f"Enum.map({self.atoms(names)}, &Application.ensure_all_started/1)"
-        return f"[application:ensure_all_started(A) || A <- {self.atoms(names)}]"
+            return f"Enum.map({self.format_atom_list(names)}, &Application.ensure_all_started/1)"
+        return f"[application:ensure_all_started(A) || A <- {self.format_atom_list(names)}]"
 
-    def stack_trace(self, process: str) -> str:
+    def format_stack_trace_call(self, process: str) -> str:
         """Format a call that returns the stack of a local process, which is given as `<0.N.N>`."""
         text = f'~c"{process}"' if self is Shell.ELIXIR else f'"{process}"'
         pid = self.call("erlang", "list_to_pid", text)
-        return self.call("erlang", "process_info", pid, self.atom("current_stacktrace"))
+        return self.call("erlang", "process_info", pid, self.format_atom("current_stacktrace"))
 
 
-def shell_of(node: BeamAnswers | None) -> Shell:
+def shell_language_of(node: BeamNodeState | None) -> Shell:
     """Return the language of a node's remote shell. If `node` is None because the node is
     unreachable, assume Erlang.
     """

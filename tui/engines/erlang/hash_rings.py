@@ -31,7 +31,7 @@ from tui.engines.erlang.rpc.calls import (
     CallAnswer,
     RemoteCall,
     remove_from_ring,
-    ring_members,
+    ring_members_call,
 )
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import joined
@@ -63,7 +63,7 @@ class RingGuard:
         self._call = call
         self._tables: list[Atom] = []
 
-    async def find_rings(self) -> None:
+    async def discover_rings(self) -> None:
         """Request the node's registered names, and remember those that are rings."""
         (registered,) = await self._call([REGISTERED])
         self.remember_rings(registered)
@@ -74,7 +74,7 @@ class RingGuard:
         """
         self._tables = [Atom(name) for name in atoms(registered) if name.startswith(RING_PREFIX)]
 
-    async def watch_disconnect(self) -> None:
+    async def arm_removal_on_disconnect(self) -> None:
         """Make the node remove this client from its rings when the connection closes."""
         await self._call([WATCH_DISCONNECT])
 
@@ -82,7 +82,7 @@ class RingGuard:
         """Remove this client from every ring that contains it, and raise JoinedRingError if there
         was one.
         """
-        replies = await self._call_each(ring_members, self._tables)
+        replies = await self._call_each(ring_members_call, self._tables)
         tables = [
             table
             for table, reply in replies.items()
@@ -123,5 +123,5 @@ class RingGuard:
 
 def format_removal(table: str, member: str) -> str:
     """Format the IEx call that removes a member from the ring in an ETS table."""
-    ring = Shell.ELIXIR.atom(table.removeprefix(RING_PREFIX))
-    return f"HashRing.Managed.remove_node({ring}, {Shell.ELIXIR.atom(member)})"
+    ring = Shell.ELIXIR.format_atom(table.removeprefix(RING_PREFIX))
+    return f"HashRing.Managed.remove_node({ring}, {Shell.ELIXIR.format_atom(member)})"

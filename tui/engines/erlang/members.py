@@ -34,7 +34,7 @@ class ClusterMembers:
         probe.
         """
 
-    def discover(self) -> bool:
+    def discover_new_nodes(self) -> bool:
         """Add newly discovered nodes to the members, and return whether there were any."""
         listed = {
             other
@@ -58,14 +58,14 @@ class ClusterMembers:
         now = self._options.clock()
         due = [
             name
-            for name in sorted(self.known_names() - {*self.nodes})
+            for name in sorted(self.known_disconnected_nodes() - {*self.nodes})
             if now >= self._next_probe_at.get(name, now) and not name.startswith(INSPECTOR_PREFIXES)
         ][: max(0, min(PROBES_MAX, NODES_MAX - len(self.nodes)))]
         self._next_probe_at = {name: at for name, at in self._next_probe_at.items() if at > now}
         self._next_probe_at |= dict.fromkeys(due, now + PROBE_EVERY_S)
         return due
 
-    def known_names(self) -> set[NodeId]:
+    def known_disconnected_nodes(self) -> set[NodeId]:
         """Return the node names that cluster members know but have no connection to. Examples are
         former peers and the nodes in Mnesia's schema.
         """

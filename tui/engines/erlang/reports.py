@@ -10,8 +10,8 @@ from cluster.values.members import MemberState, NodeId
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.mesh import ConnectedNodes
-from tui.engines.erlang.node_details import extras
-from tui.engines.erlang.replies import BeamAnswers
+from tui.engines.erlang.node_details import detail_rows
+from tui.engines.erlang.replies import BeamNodeState
 from tui.engines.poll import PolledNode, PolledState
 
 
@@ -29,7 +29,7 @@ def lost_links(responding: Iterable[ErlangNode]) -> Iterator[tuple[NodeId, NodeI
 def isolated_nodes(
     listings: Mapping[NodeId, ConnectedNodes],
     views: Mapping[NodeId, Mapping[NodeId, PolledState]],
-    named: frozenset[NodeId],
+    listed_nodes: frozenset[NodeId],
 ) -> dict[NodeId, frozenset[NodeId]]:
     """Find the nodes that respond but have no peers. Map each to the nodes that should be connected
     to it.
@@ -48,14 +48,15 @@ def isolated_nodes(
         others = frozenset(
             other
             for other, peer_listing in listings.items()
-            if other != name and (name in views[other] or (name in named and peer_listing.nodes))
+            if other != name
+            and (name in views[other] or (name in listed_nodes and peer_listing.nodes))
         )
         if others:
             isolated[name] = others
     return isolated
 
 
-def health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamAnswers:
+def build_health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamNodeState:
     """Collect the data that the health checks need about one node.
 
     `reported` contains the nodes whose state is reported separately, now or later.
@@ -66,7 +67,7 @@ def health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamAnswers:
     )
     lost = {name for pair in state.lost if member.name in pair for name in pair}
     detection_s = ceil(state.tick_s * (1 + 1 / state.ticks))
-    return BeamAnswers(
+    return BeamNodeState(
         listing.nodes,
         listing.connects_all,
         databases,
@@ -94,15 +95,15 @@ def health_input(member: ErlangNode, reported: Set[NodeId]) -> BeamAnswers:
     )
 
 
-def build_row(member: ErlangNode, opinions: dict[NodeId, PolledState]) -> PolledNode:
+def build_polled_node(member: ErlangNode, peer_states: dict[NodeId, PolledState]) -> PolledNode:
     state = member.responses
     return PolledNode(
         name=member.name,
-        opinions={**opinions, member.name: PolledState(MemberState.ALIVE, member.address)},
+        opinions={**peer_states, member.name: PolledState(MemberState.ALIVE, member.address)},
         engine=f"Erlang/OTP {state.release} (erts {state.version})",
         started_at=state.started_at,
         resident_bytes=state.memory.get("total", 0),
-        extras=extras(state),
+        extras=detail_rows(state),
         processes=state.busiest,
         applications=state.trees,
     )

@@ -21,7 +21,7 @@ from msgspec.json import encode
 from cluster.runtime import clock
 from cluster.values.members import Address
 from cluster.values.snapshot import RingTable
-from tui.engines.errors import PollError, PollErrorKind, SystemTerms
+from tui.engines.errors import PollError, PollErrorKind, SystemWording
 from tui.engines.etcd.disk import DiskLatency
 from tui.engines.etcd.probes import PROBE_TIMEOUT_S, fetch_members, speaks_http2
 from tui.engines.etcd.replies import (
@@ -49,7 +49,7 @@ from tui.engines.etcd.replies import (
 from tui.engines.http import HttpClient
 from tui.engines.poller import Endpoint
 
-TERMS: Final = SystemTerms("etcd member", "etcd")
+TERMS: Final = SystemWording("etcd member", "etcd")
 NO_PATH: Final = "no such path"  # verbatim
 """The error with which a masterless node responds to etcd's paths."""
 STATUS: Final = "/v3/maintenance/status"
@@ -129,13 +129,13 @@ class EtcdSession:
         """
         token = self._token
         code, response = await self._send(address, path, body, token)
-        if code != 200 and self._user and _wants_login(response):
+        if code != 200 and self._user and _is_login_required(response):
             async with self._login_lock:
                 if self._token == token:
                     self._token = await self._log_in(address)
             code, response = await self._send(address, path, body, self._token)
         if code != 200:
-            raise self._refusal(address, code, response)
+            raise self._error_from_response(address, code, response)
         return response
 
     async def _log_in(self, address: Address) -> str:
@@ -144,7 +144,7 @@ class EtcdSession:
         login = encode({"name": self._user, "password": self._password})
         code, response = await self._http.request(address, LOGIN, login, _REQUIRE_LEADER)
         if code != 200:
-            error = self._refusal(address, code, response)
+            error = self._error_from_response(address, code, response)
             self._rejection = None if error.retry else error
             raise error
         return read(response, Token).token
@@ -155,7 +155,7 @@ class EtcdSession:
         headers = {"Authorization": token} if token else {}
         return await self._http.request(address, path, body, headers)
 
-    def _refusal(self, address: Address, code: int, response: bytes) -> EtcdError:
+    def _error_from_response(self, address: Address, code: int, response: bytes) -> EtcdError:
         """Convert an error response to an `EtcdError` with advice."""
         try:
             refusal = read(response, Refusal)
@@ -184,7 +184,7 @@ class EtcdSession:
                 "$ETCDCTL_USER too)"
             )
             return EtcdError(detail, "auth", "needless-user")
-        if _wants_login(response):
+        if _is_login_required(response):
             detail = (
                 f"{address} requires a user and a password; use "
                 f"{self.scheme.replace('http', 'etcd')}://USER@HOST:PORT with --password-file FILE"
@@ -203,7 +203,7 @@ class EtcdSession:
             return EtcdError(detail, "not-ready", "no-leader")
         return EtcdError(f"{address} rejected the request: {text}")
 
-    async def identify_port(self, address: Address, error: PollError) -> PollError:
+    async def diagnose_wrong_port(self, address: Address, error: PollError) -> PollError:
         """Probe `address` to find out whether it is an etcd port that doesn't serve the JSON gateway.
 
         If it is, return an error that identifies the type of port. Otherwise, return `error`,
@@ -238,7 +238,7 @@ class EtcdSession:
             )
         return error
 
-    async def list_through_peer_port(self, address: Address, cluster_id: int) -> list[Member]:
+    async def fetch_members_via_peer_port(self, address: Address, cluster_id: int) -> list[Member]:
         """Fetch the member list through the peer port of the member at `address`. Return an empty list
         if that isn't possible.
 
@@ -287,7 +287,7 @@ def learner_error(address: Address, status: Status | None = None) -> EtcdError:
     return EtcdError(detail, "not-ready", "learner")
 
 
-def _wants_login(response: bytes) -> bool:
+def _is_login_required(response: bytes) -> bool:
     return any(fragment in response for fragment in (b"user name is empty", b"invalid auth token"))
 
 
@@ -345,7 +345,7 @@ class EtcdMember:
             if self.id or error.kind not in ("wrong-protocol", "closed"):
                 raise
             self._endpoint.extend_timeout(2 * PROBE_TIMEOUT_S)
-            raise await self._session.identify_port(at, error) from None
+            raise await self._session.diagnose_wrong_port(at, error) from None
         if not status.header.member_id:
             raise EtcdError(f"{at} responded, but not as an etcd member", "wrong-protocol")
         self.status, self.id, self.responded_at = status, status.header.member_id, clock.now()
@@ -362,7 +362,7 @@ class EtcdMember:
                     self.members = read(await request(at, MEMBERS, b"{}"), MemberList).members
                 elif self._endpoint.listed and now - self._peer_list_at >= LEARNER_LIST_INTERVAL_S:
                     self._peer_list_at, cluster_id = now, status.header.cluster_id
-                    self.members = await self._session.list_through_peer_port(at, cluster_id)
+                    self.members = await self._session.fetch_members_via_peer_port(at, cluster_id)
         with suppress(TimeoutError):
             async with asyncio.timeout(REQUEST_TIMEOUT_S):
                 self._update_rates(await self._fetch_metrics(), now)
@@ -464,13 +464,13 @@ class EtcdMember:
     def _update_rates(self, new: MemberMetrics, now: float) -> None:
         old, elapsed_s = self.metrics.figures, max(now - self._metrics_at, 0.001)
 
-        def increase(name: str) -> float:
+        def counter_increase(name: str) -> float:
             return max(0.0, new.figures.get(name, 0.0) - old.get(name, 0.0)) if old else 0.0
 
-        self.requests_per_s = max(0.0, increase(CALLS_FIGURE) - self._reads) / elapsed_s
+        self.requests_per_s = max(0.0, counter_increase(CALLS_FIGURE) - self._reads) / elapsed_s
         self._reads = 0
-        syncs = increase(SYNC_COUNT_FIGURE)
-        self.sync_us = round(increase(SYNC_SECONDS_FIGURE) / syncs * 1e6) if syncs else 0
+        syncs = counter_increase(SYNC_COUNT_FIGURE)
+        self.sync_us = round(counter_increase(SYNC_SECONDS_FIGURE) / syncs * 1e6) if syncs else 0
         for disk in self.disks:
             disk.update(new.figures, clock.now())
         self.metrics, self._metrics_at = new, now
@@ -480,7 +480,7 @@ class EtcdMember:
         return self.status.db_size_quota or int(self.metrics.figures.get(QUOTA_FIGURE, 0))
 
     @property
-    def compacted(self) -> bool:
+    def is_fully_compacted(self) -> bool:
         """Whether no old revisions remain, so that another compaction would free nothing."""
         revision = self.metrics.figures.get(REVISION_FIGURE, 0)
         return 0 < revision <= self.metrics.figures.get(COMPACTED_FIGURE, 0)

@@ -57,7 +57,7 @@ class DiskLatency:
             self._first_read_at = at
             self._measure_until = at + MEASURE_US if totals.slow > 1 else 0
 
-    def is_measuring(self, at: int) -> bool:
+    def is_slowness_unconfirmed(self, at: int) -> bool:
         """Return whether the disk might be slow and is still being measured.
 
         A one-shot command should wait until the measurement is complete.

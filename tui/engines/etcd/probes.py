@@ -22,7 +22,7 @@ _FAILURES: Final = (OSError, EOFError, ValueError, asyncio.LimitOverrunError)
 
 
 @asynccontextmanager
-async def _exchange(
+async def _open_request_stream(
     address: Address, tls: ssl.SSLContext | None, request: bytes
 ) -> AsyncGenerator[asyncio.StreamReader]:
     host, _, port = address.rpartition(":")
@@ -38,7 +38,7 @@ async def _exchange(
 async def speaks_http2(address: Address, tls: ssl.SSLContext | None) -> bool:
     """Return whether a port accepts HTTP/2, the transport of gRPC."""
     with suppress(*_FAILURES, OverflowError):
-        async with _exchange(address, tls, _HTTP2_PREFACE) as reader:
+        async with _open_request_stream(address, tls, _HTTP2_PREFACE) as reader:
             return (await reader.readexactly(9)).endswith(_SETTINGS_HEADER)
     return False
 
@@ -49,7 +49,7 @@ async def fetch_cluster_id(peer_address: Address, tls: ssl.SSLContext | None) ->
     The peer port responds even before the member has joined a cluster. The client port does not.
     """
     with suppress(*_FAILURES, OverflowError):
-        async with _exchange(peer_address, tls, _MEMBERS_REQUEST) as reader:
+        async with _open_request_stream(peer_address, tls, _MEMBERS_REQUEST) as reader:
             return await _read_cluster_id(reader)
     return 0
 
@@ -61,7 +61,7 @@ async def fetch_members(
     port belongs to another cluster.
     """
     with suppress(*_FAILURES, OverflowError):
-        async with _exchange(peer_address, tls, _MEMBERS_REQUEST) as reader:
+        async with _open_request_stream(peer_address, tls, _MEMBERS_REQUEST) as reader:
             if await _read_cluster_id(reader) == cluster_id:
                 return parse_peer_members(await reader.readline())
     return []

@@ -73,11 +73,11 @@ class ReplyParser:
             return
         self._needed = 0
         if not self._arrays:
-            self._take_strings()
+            self._parse_bulk_strings()
         if self._buffer and not self._needed:
-            self._take_lines()
+            self._parse_complete_lines()
 
-    def _take_strings(self) -> None:
+    def _parse_bulk_strings(self) -> None:
         """Parse the bulk strings at the start of the buffer, such as the reply to `INFO`, without
         splitting them into lines.
         """
@@ -95,7 +95,7 @@ class ReplyParser:
             self.replies.append(buffer[start:end].decode(errors="replace"))
             del buffer[: end + 2]
 
-    def _take_lines(self) -> None:
+    def _parse_complete_lines(self) -> None:
         """Parse the complete lines in the buffer.
 
         The buffer is split in a single call, because a reply to `CLUSTER SHARDS` has thousands of
@@ -111,7 +111,7 @@ class ReplyParser:
             if length is not None:
                 text = next(lines, None)
                 if text is None or len(text) != length:
-                    text = _join_lines(text, lines, length)
+                    text = _reassemble_bulk_string(text, lines, length)
                     if text is None or len(text) < length:
                         rest = "\r\n".join((line, rest) if text is None else (line, text, rest))
                         self._needed = len(line) + length + 4
@@ -123,7 +123,7 @@ class ReplyParser:
                 arrays.append((int(line[1:]), []))
                 size, items = arrays[-1]
             else:
-                items.append(_simple_value(line))
+                items.append(_parse_simple_reply(line))
             while len(items) == size:
                 _, array = arrays.pop()
                 size, items = arrays[-1] if arrays else (-1, self.replies)
@@ -133,7 +133,7 @@ class ReplyParser:
         self._buffer = bytearray(rest, "latin-1")
 
 
-def _join_lines(first: str | None, lines: Iterator[str], length: int) -> str | None:
+def _reassemble_bulk_string(first: str | None, lines: Iterator[str], length: int) -> str | None:
     """Reassemble a string that contains line breaks.
 
     If the string is incomplete, return the part received so far, which is shorter than `length`.
@@ -156,7 +156,7 @@ def _decode(text: str) -> str:
     return text.encode("latin-1").decode(errors="replace")
 
 
-def _simple_value(line: str) -> object:
+def _parse_simple_reply(line: str) -> object:
     kind, text = line[:1], line[1:]
     if kind == ":":
         return int(text)

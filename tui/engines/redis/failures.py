@@ -8,10 +8,10 @@ from typing import Final, Literal
 
 from cluster.input_limits import InputLimitError
 from cluster.values.members import Address
-from tui.engines.errors import PollError, PollErrorKind, describe_os_error, kind_of_errno
+from tui.engines.errors import PollError, PollErrorKind, classify_errno, describe_os_error
 from tui.engines.redis.connection import ErrorReply
 from tui.engines.redis.replies import number
-from tui.engines.redis.slots import Outage, host_and_port
+from tui.engines.redis.slots import Outage, format_host_port
 from tui.view.format import counted
 
 RedisErrorCode = Literal[
@@ -133,7 +133,7 @@ OUTAGES: Final[dict[RedisErrorCode, Outage]] = {
 """The failures that affect the node's clients in the same way as the adapter."""
 
 
-def classify_reply(error: Exception) -> RedisErrorCode | None:
+def classify_error_reply(error: Exception) -> RedisErrorCode | None:
     """Return the code for an error reply of the server, or None if the reply isn't recognized."""
     reply = str(error).lower()
     matches = (code for code, parts in _ERROR_REPLIES.items() if any(p in reply for p in parts))
@@ -150,7 +150,7 @@ def not_a_cluster_error(
     cluster.
     """
     mode = info.get("redis_mode") or info.get("server_mode")
-    code = classify_reply(reply)
+    code = classify_error_reply(reply)
     is_outside = code == "cluster-disabled" or mode in ("standalone", "sentinel")
     if code is not None and not is_outside:
         return None
@@ -165,7 +165,7 @@ def not_a_cluster_error(
         subcode = "cluster-command-rejected"
         role = f"rejects CLUSTER NODES ({str(reply)[:60].strip()}), so it might be a proxy"
     elif info.get("role") in ("slave", "replica", "active-replica"):
-        master = host_and_port(
+        master = format_host_port(
             info.get("master_host", "?")[:255], number(info.get("master_port", ""))
         )
         subcode, role = (
@@ -188,7 +188,7 @@ def classify_error(
     `has_responded` is true if the node has responded before, which shows that its address is correct.
     `connected` is true if the node has accepted a connection.
     """
-    if subcode := classify_reply(error):
+    if subcode := classify_error_reply(error):
         kind, summary, advice = _REJECTIONS[subcode]
         form = f"{'rediss' if tls else 'redis'}://USER:PASSWORD@HOST:PORT"
         return RedisError(summary.format(at=address), kind, subcode, advice.format(form=form))
@@ -210,7 +210,7 @@ def classify_error(
         hint = "" if has_responded else hint
         return RedisError(f"{address} closed the connection", "closed", "closed", hint)
     if isinstance(error, OSError | UnicodeError):
-        kind = kind_of_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"
+        kind = classify_errno(error.errno or 0) if isinstance(error, OSError) else "unreachable"
         summary = f"{NO_SERVER} {address} ({describe_os_error(error)})"
         return RedisError(summary, kind, "connect-failed")
     if isinstance(error, ErrorReply):

@@ -31,7 +31,7 @@ def probe_key(own: NodesLine) -> str:
     return next(key for key in keys if crc_hqx(key.encode(), 0) % SLOTS in slots)
 
 
-class PauseProbe:
+class WritePauseProbe:
     """A probe that detects whether writes are paused on one master.
 
     `send` must run a command on a new connection and return the reply.

@@ -33,12 +33,12 @@ PROBE_TIMEOUT_S: Final = 0.25
 RedisEndpoint = Endpoint[RedisServer]
 
 
-def error_of(endpoint: RedisEndpoint) -> RedisError | None:
+def redis_error_of(endpoint: RedisEndpoint) -> RedisError | None:
     """Return an endpoint's error if it is a `RedisError`, and otherwise None."""
     return endpoint.error if isinstance(endpoint.error, RedisError) else None
 
 
-def rejects_login(error: RedisError) -> bool:
+def is_login_rejection(error: RedisError) -> bool:
     """Return whether a node is serving, but rejects the adapter's credentials or certificate."""
     return error.kind == "auth" or error.subcode in (
         "certificate", "client-certificate-required", "client-certificate-rejected",
@@ -50,8 +50,8 @@ def outage_of(endpoint: RedisEndpoint) -> Outage | None:
 
     Return None if the node responds, or if it rejects only this client's credentials.
     """
-    error = error_of(endpoint)
-    if error is None or not endpoint.id or rejects_login(error):
+    error = redis_error_of(endpoint)
+    if error is None or not endpoint.id or is_login_rejection(error):
         return None
     if error.kind == "refused":
         return "refused"
@@ -72,7 +72,7 @@ class Diagnosis(NamedTuple):
     """The errors to display instead of the original ones."""
 
 
-class Reachability:
+class ReachabilityChecker:
     """Distinguishes failed nodes from nodes that only this machine can't reach."""
 
     def __init__(self) -> None:
@@ -97,16 +97,16 @@ class Reachability:
                 and line.last_pong_us >= latest.get(line.id, line).last_pong_us
             ):
                 latest[line.id] = line
-        is_translated = any(_is_polled_elsewhere(s.address, s.own_line) for s in servers)
+        is_translated = any(_is_unannounced_address(s.address, s.own_line) for s in servers)
         findings: list[Finding] = []
         errors: dict[NodeId, PollError] = {}
         wrong_address: dict[NodeId, str] = {}
         pending = False
         for name, endpoint in failed.items():
-            line, error = latest.get(endpoint.id), error_of(endpoint)
+            line, error = latest.get(endpoint.id), redis_error_of(endpoint)
             if line is None or error is None:
                 continue
-            if rejects_login(error):
+            if is_login_rejection(error):
                 findings.append(_login_finding(name, endpoint.address, error))
             if endpoint.listed or endpoint.connected:
                 continue
@@ -114,7 +114,7 @@ class Reachability:
             heard_at = line.last_pong_us if now - failed_at < LATE_S else heard_at
             self._first_failures[endpoint] = failed_at, heard_at
             is_running, is_refused = line.last_pong_us > heard_at, error.kind == "refused"
-            is_closed = is_refused and _is_closed_to_others(line, servers)
+            is_closed = is_refused and _refuses_other_clients(line, servers)
             if is_closed and is_running:
                 wrong_address[name] = line.id
                 errors[name] = PollError(
@@ -138,7 +138,7 @@ def _login_finding(name: NodeId, address: Address, error: RedisError) -> Finding
     )  # fmt: skip
 
 
-async def find_closed_ports(servers: Sequence[RedisServer]) -> frozenset[str]:
+async def find_nodes_with_closed_port(servers: Sequence[RedisServer]) -> frozenset[str]:
     """Return the IDs of the responding nodes that don't listen at the address that they announce."""
     lines = {
         line.id: line
@@ -149,8 +149,8 @@ async def find_closed_ports(servers: Sequence[RedisServer]) -> frozenset[str]:
     announced = {
         s.id: announced_addresses(lines[s.id], by_name=False)[0]
         for s in servers
-        if s.id in lines and _is_polled_elsewhere(s.address, lines[s.id])
-        and _is_closed_to_others(lines[s.id], servers)
+        if s.id in lines and _is_unannounced_address(s.address, lines[s.id])
+        and _refuses_other_clients(lines[s.id], servers)
     }  # fmt: skip
     refused = await asyncio.gather(*map(_refuses, announced.values()))
     return frozenset(id_ for id_, is_refused in zip(announced, refused, strict=True) if is_refused)
@@ -167,7 +167,7 @@ def check_passwords(
     has_password = "password" in options
     unprotected, protected, rejecting = list[NodeId](), list[NodeId](), list[NodeId]()
     for name, endpoint in endpoints.items():
-        error = error_of(endpoint)
+        error = redis_error_of(endpoint)
         subcode = error.subcode if error is not None and endpoint.id else None
         if endpoint.reply is not None and error is None:
             is_protected = has_password and not endpoint.reply.needs_no_password
@@ -220,14 +220,14 @@ def announced_addresses(line: NodesLine, *, by_name: bool) -> tuple[Address, ...
     return tuple(Address(f"{host}:{line.port}") for host in bracketed or [""])
 
 
-def _is_polled_elsewhere(address: Address, line: NodesLine) -> bool:
+def _is_unannounced_address(address: Address, line: NodesLine) -> bool:
     """Return whether a node is polled at a different address than it announces."""
     host, _, port = address.rpartition(":")
     has_other_ip = host[:1].isdigit() and line.ip[:1].isdigit() and host != line.ip
     return bool(line.port) and (has_other_ip or number(port) != line.port)
 
 
-def _is_closed_to_others(line: NodesLine, servers: Sequence[RedisServer]) -> bool:
+def _refuses_other_clients(line: NodesLine, servers: Sequence[RedisServer]) -> bool:
     """Return whether a node that refuses this client's connections also refuses other clients.
 
     That is the case if its replicas can't reach it either, or if other nodes on its host respond at
@@ -237,7 +237,7 @@ def _is_closed_to_others(line: NodesLine, servers: Sequence[RedisServer]) -> boo
         server.info.get("master_link_status") == "down"
         if server.own_line.master == line.id
         else server.own_line.ip == line.ip
-        and not _is_polled_elsewhere(server.address, server.own_line)
+        and not _is_unannounced_address(server.address, server.own_line)
         for server in servers
         if server.id != line.id
     )

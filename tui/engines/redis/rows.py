@@ -13,8 +13,8 @@ from tui.engines.redis.health.replicas import is_link_down
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,
+    NodeNameAssigner,
     NodesLine,
-    RedisNames,
     ReplicationOffset,
     build_ring_table,
     bus_queue_rows,
@@ -35,14 +35,14 @@ def product_of(info: Mapping[str, str]) -> str:
     return "valkey" if "valkey_version" in info else "redis"
 
 
-class RowBuilder:
+class PolledNodeBuilder:
     """A builder that creates the `PolledNode` report of each Redis node.
 
     It keeps the names and the history of the cluster's members.
     """
 
     def __init__(self) -> None:
-        self.names = RedisNames()
+        self.names = NodeNameAssigner()
         self.last_masters: dict[str, str] = {}
         """Each node's master from when it was last seen as a replica, by node ID."""
         self.removed: dict[NodeId, PolledState] = {}
@@ -61,7 +61,7 @@ class RowBuilder:
         self._servers = {server.id: server for server in servers}
         self._views.clear()
         lines = [line for server in servers for line in server.lines]
-        self.names.assign(lines)
+        self.names.assign_names(lines)
         self.last_masters.update((line.id, line.master) for line in lines if line.master)
         removed = (n for id_, n in self.names.by_id.items() if member_ids and id_ not in member_ids)
         self.removed = dict.fromkeys(removed, PolledState(MemberState.LEFT))
@@ -92,7 +92,7 @@ class RowBuilder:
             else (),
             keys=keys,
             operations_per_s=server.rates.get("commands" if own.slots else "lookups", 0.0),
-            extras=tuple(self._details(server, own)),
+            extras=tuple(self._detail_rows(server, own)),
             resident_bytes=number(info.get("used_memory_rss", "")),
             last_contact={
                 names[line.id]: line.last_pong_us for line in server.lines if line.last_pong_us
@@ -126,7 +126,7 @@ class RowBuilder:
             self._tables[key] = build_ring_table(server.lines, self.names.by_id, self.last_masters)
         return self._tables[key]
 
-    def _details(self, server: RedisServer, own: NodesLine) -> list[tuple[str, str]]:
+    def _detail_rows(self, server: RedisServer, own: NodesLine) -> list[tuple[str, str]]:
         """Return the Redis-specific rows of a node's details."""
         names, info, rates = self.names.by_id, server.info, server.rates
         slot_count = sum(last - first + 1 for first, last in own.slots)
@@ -147,7 +147,7 @@ class RowBuilder:
         backlog = number(info.get("repl_backlog_size", "")) or BACKLOG
         shard = [line for line in server.lines if line.master == own.id]
         ids = (own.id, own.master, *(line.id for line in shard))
-        offsets = {id_: self._offset_of(id_, server) for id_ in ids}
+        offsets = {id_: self._replication_offset_of(id_, server) for id_ in ids}
         lag_rows = replication_rows(own, shard, offsets, names, backlog)
         # For a master, these rows are warnings, so they come first.
         details = details if own.master else [*lag_rows, *details]
@@ -165,7 +165,7 @@ class RowBuilder:
             *bus_queue_rows(server.bus_queues, names),
         ]
 
-    def _offset_of(self, id_: str, observer: RedisServer) -> ReplicationOffset | None:
+    def _replication_offset_of(self, id_: str, observer: RedisServer) -> ReplicationOffset | None:
         """Return the replication offset of a node.
 
         The node's own report is used if it comes from the same survey as the report of `observer`.

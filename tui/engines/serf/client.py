@@ -116,7 +116,7 @@ class SerfAgent:
             await self._refresh_coordinate(row)
         except SerfProtocolError:
             raise self._wrong_protocol_error() from None
-        return replace(row, round_trips=self._round_trips(row))
+        return replace(row, round_trips=self._estimate_round_trips_us(row))
 
     # --- coordinates -----------------------------------------------------------------------------
 
@@ -141,7 +141,7 @@ class SerfAgent:
             return
         self._coordinates[name] = response.coord if response.ok and response.coord else Coordinate()
 
-    def _round_trips(self, row: PolledNode) -> dict[NodeId, int]:
+    def _estimate_round_trips_us(self, row: PolledNode) -> dict[NodeId, int]:
         own_coordinate = self._coordinates.get(row.name)
         if own_coordinate is None:
             return {}
@@ -226,7 +226,7 @@ class SerfAgent:
             pass
         if not self._pending:
             self._on_change()
-        self._fail_pending(error)
+        self._fail_pending_requests(error)
 
     def _on_response(self, response: SerfAnswer) -> None:
         future = self._pending.pop(response.seq, None)
@@ -238,7 +238,7 @@ class SerfAgent:
                 problem = "rejected the auth key" if self._key else "requires an auth key"
                 message = f"the agent at {self.address} {problem}; use serf://HOST:PORT?auth=KEY"
             if future is not None:
-                _fail(future, SerfRefusedError(message, kind))
+                _fail_future(future, SerfRefusedError(message, kind))
         elif future is not None:
             if not future.done():
                 future.set_result(response.body)
@@ -259,17 +259,17 @@ class SerfAgent:
     def _closed_error(self) -> SerfError:
         return SerfError(f"the agent at {self.address} closed the connection", "closed")
 
-    def _fail_pending(self, error: SerfError) -> None:
+    def _fail_pending_requests(self, error: SerfError) -> None:
         futures, self._pending = list(self._pending.values()), {}
         for future in futures:
-            _fail(future, error)
+            _fail_future(future, error)
         writer, self._writer = self._writer, None
         if writer is not None:
             writer.close()
 
     async def close(self) -> None:
         read_task, self._read_task = self._read_task, None
-        self._fail_pending(
+        self._fail_pending_requests(
             SerfError(f"masterless disconnected from the agent at {self.address}", "closed")
         )
         if read_task is not None and read_task is not asyncio.current_task():
@@ -285,7 +285,7 @@ def port_of(address: str) -> int:
     return int(address.rpartition(":")[2])
 
 
-def _fail(future: asyncio.Future[object], error: SerfError) -> None:
+def _fail_future(future: asyncio.Future[object], error: SerfError) -> None:
     if not future.done():
         future.set_exception(error)
         future.exception()  # Mark the exception as retrieved, because the caller may be gone.

@@ -153,7 +153,7 @@ def find_unjoined_agents(
     the sides report each other as dead.
     """
 
-    def together(x: NodeId, y: NodeId) -> bool:
+    def are_joined(x: NodeId, y: NodeId) -> bool:
         forward, backward = rows[x].opinions.get(y), rows[y].opinions.get(x)
         alive = any(
             opinion and opinion.state is MemberState.ALIVE for opinion in (forward, backward)
@@ -161,7 +161,7 @@ def find_unjoined_agents(
         return alive or (forward is not None and backward is not None)
 
     largest, *rest = sorted(
-        connected_components(rows, together),
+        connected_components(rows, are_joined),
         key=lambda part: (len(part), max(len(rows[name].opinions) for name in part)),
         reverse=True,
     ) or [[]]

@@ -182,14 +182,14 @@ class SerfProtocol:
         try:
             self._unpacker.feed(data)
             for raw in cast("Iterable[object]", self._unpacker):
-                response = self._consume_object(decode_strings(raw))
+                response = self._assemble_response(decode_strings(raw))
                 if response is not None:
                     responses.append(response)
         except (ValueError, MSGPACK.UnpackException):
             raise SerfProtocolError from None
         return responses
 
-    def _consume_object(self, value: object) -> SerfAnswer | None:
+    def _assemble_response(self, value: object) -> SerfAnswer | None:
         header = self._header
         if header is not None:
             self._header = None

@@ -10,13 +10,13 @@ from tui.draw.frame import Button, Frame
 from tui.draw.panel import fit
 from tui.fold.fold import fact_text
 from tui.footer import FooterAction, fit_actions, footer_actions
-from tui.glyphs import SETS, GlyphSet, spell_for_glyphs
+from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from tui.names import Action, ScreenName
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
 from tui.screens.chrome.tabs import BAR, paste_row
 from tui.screens.panels.wrapping import fit_sentence
-from tui.view.format import source_label
+from tui.view.format import log_source_label
 
 FooterPart = tuple[str, str, Action | None]
 """A piece of footer text, its colour role, and the action that a click performs."""
@@ -35,19 +35,19 @@ _ARROWS: Final = (
 """The ASCII names of the arrow keys. ">" would be mistaken for the key of that name."""
 
 
-def spell_keys(key_label: str, scene: Scene) -> str:
+def format_key_label(key_label: str, scene: Scene) -> str:
     """Return the names of keyboard keys, using only characters from the current glyph set."""
-    return _spell(key_label, scene.glyphs)
+    return _replace_arrow_glyphs(key_label, scene.glyphs)
 
 
-def _spell(key_label: str, glyphs: GlyphSet) -> str:
+def _replace_arrow_glyphs(key_label: str, glyphs: GlyphSet) -> str:
     if glyphs == "ascii":
         for arrow, name in _ARROWS:
             key_label = key_label.replace(arrow, name)
     return key_label
 
 
-def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
+def build_footer_parts(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
     """Return the footer text, which lists as many keyboard shortcuts as fit. `width` includes a
     margin on each side.
     """
@@ -56,15 +56,17 @@ def footer(scene: Scene, screen: ScreenName, width: int) -> list[FooterPart]:
 
 def _parts(actions: Sequence[FooterAction], width: int, glyphs: GlyphSet) -> list[FooterPart]:
     parts: list[FooterPart] = []
-    for action, label in fit_actions(actions, width - 2, _GAP, lambda cap: _spell(cap, glyphs)):
+    for action, label in fit_actions(
+        actions, width - 2, _GAP, lambda cap: _replace_arrow_glyphs(cap, glyphs)
+    ):
         parts.append((" " * (_GAP if parts else 1), "", None))
-        parts += _caps(_spell(action.cap, glyphs), action.actions)
+        parts += _split_key_label(_replace_arrow_glyphs(action.cap, glyphs), action.actions)
         single = action.actions[0] if len(action.actions) == 1 else None
         parts.append((f" {label}", "muted", single))
     return parts
 
 
-def _caps(key_label: str, actions: tuple[Action, ...]) -> list[FooterPart]:
+def _split_key_label(key_label: str, actions: tuple[Action, ...]) -> list[FooterPart]:
     """Split a label that lists several keyboard keys into one clickable part per key."""
     if len(actions) == 1:
         return [(key_label, "accent", actions[0])]
@@ -76,17 +78,17 @@ def _caps(key_label: str, actions: tuple[Action, ...]) -> list[FooterPart]:
     ]
 
 
-def _message(frame: Frame, scene: Scene) -> str:
+def _footer_message(frame: Frame, scene: Scene) -> str:
     """Return the message to show in the footer. A current notice has priority. Otherwise, the
     message describes the timeline event or marker that the user has just jumped to.
     """
     line = scene.line
     if scene.notice or line is None:
-        return spell_for_glyphs(scene.notice, scene.glyphs)
+        return convert_for_glyph_set(scene.notice, scene.glyphs)
     if line.fact is not None:
         # The timeline's clock never runs backward between steps, but the nodes' clocks can.
         time = clock(scene, scene.now, 3 if frame.width < 100 else 6)
-        text = f"{time}  {source_label(line.fact.node)}  {fact_text(line.fact)}"
+        text = f"{time}  {log_source_label(line.fact.node)}  {fact_text(line.fact)}"
         return fit(text, frame.width - _ESSENTIAL_WIDTH)
     return line.label if frame.height < TIMELINE_MIN_HEIGHT else ""
 
@@ -96,7 +98,7 @@ def paint_footer(
 ) -> None:
     """Draw the footer. If `only` is not empty, show only those actions."""
     actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
-    row = _row(_message(frame, scene), actions, frame.width, scene.glyphs)
+    row = _row(_footer_message(frame, scene), actions, frame.width, scene.glyphs)
     paste_row(frame, row, frame.height - 1)
 
 

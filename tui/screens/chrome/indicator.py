@@ -5,14 +5,14 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from tui.draw.frame import Button, Frame
-from tui.glyphs import SETS, spell_for_glyphs
+from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene, clock
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
 """Prefixes of the playback speeds below real time."""
 
 
-class Indicator(NamedTuple):
+class PlaybackIndicator(NamedTuple):
     label: str
     role: str
     time: str
@@ -24,12 +24,12 @@ class Indicator(NamedTuple):
         return len(self.label) + (len(self.time) + 1 if self.time else 0)
 
 
-def indicator(scene: Scene) -> Indicator:
+def playback_indicator(scene: Scene) -> PlaybackIndicator:
     """Return the label that says whether the screen is live, frozen, replayed or simulated."""
     glyphs, line = SETS[scene.glyphs], scene.line
     if scene.frozen and line is not None and line.playing:
         slow = "SLOW " if line.pace.startswith(_SLOW_PACES) else ""
-        pace = f" {spell_for_glyphs(line.pace, scene.glyphs)}" if line.pace else ""
+        pace = f" {convert_for_glyph_set(line.pace, scene.glyphs)}" if line.pace else ""
         label, role = f" {slow}REPLAY{pace} ", "frozen"
     elif scene.frozen:
         label, role = " FROZEN ", "frozen"
@@ -40,10 +40,10 @@ def indicator(scene: Scene) -> Indicator:
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"
     time = clock(scene, scene.now, 1 if scene.frozen else 0) if scene.now else ""
-    return Indicator(label, role, time, scene.frozen)
+    return PlaybackIndicator(label, role, time, scene.frozen)
 
 
-def paint_indicator(frame: Frame, y: int, shown: Indicator, bg: str = "") -> int:
+def paint_indicator(frame: Frame, y: int, shown: PlaybackIndicator, bg: str = "") -> int:
     """Draw the indicator at the right edge of a row, and return its first column."""
     x = frame.width - 1 - shown.width
     end = frame.text(

@@ -17,7 +17,7 @@ from tui.draw.frame import Frame
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
-from tui.screens.chrome.indicator import indicator, paint_indicator
+from tui.screens.chrome.indicator import paint_indicator, playback_indicator
 from tui.screens.chrome.layout import HEADER_ROWS, TIMELINE_MIN_HEIGHT, body_box
 from tui.screens.chrome.prompt import paint_input
 from tui.screens.chrome.source_labels import (
@@ -27,11 +27,8 @@ from tui.screens.chrome.source_labels import (
     paint_labels,
     source_labels,
 )
-from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_title, tabs_width
-from tui.screens.chrome.timeline import (
-    paint_last_minutes,
-    paint_time_line,
-)
+from tui.screens.chrome.tabs import BAR, choose_tabs, paint_tabs, rooms_tab_title, tabs_width
+from tui.screens.chrome.timeline import paint_recent_timeline, paint_timeline_row
 from tui.screens.chrome.verdict_bar import paint_verdict
 from tui.view.format import StatusLine
 
@@ -64,7 +61,7 @@ def paint_chrome(
     paint_tab_row(frame, scene, screen)
     if frame.height > 1:
         paint_verdict(frame, scene, screen, status_line, detail or extra_detail)
-    paint_last_rows(frame, scene, screen)
+    paint_timeline_and_footer(frame, scene, screen)
 
 
 def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
@@ -74,11 +71,11 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     Space goes first to the indicator and an active filter, then to the tab names, and then to the
     other labels.
     """
-    width, rooms = frame.width, rooms_title(scene.view)
+    width, rooms = frame.width, rooms_tab_title(scene.view)
     if frame.height >= TIMELINE_MIN_HEIGHT:
         paint_tabs(frame, choose_tabs(screen, width, width, rooms))
         return
-    labels, shown = source_labels(scene, width), indicator(scene)
+    labels, shown = source_labels(scene, width), playback_indicator(scene)
     if not scene.frozen:
         shown = shown._replace(time="")
     room = width - shown.width - 1
@@ -89,7 +86,7 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
         rows.append(choose_tabs(screen, width, tabs_width(rows[-1]) - 1, rooms))
     tabs = max(
         (row for row in rows if len(row) == len(tabs)),
-        key=lambda row: _completeness(labels, room - tabs_width(row)),
+        key=lambda row: _score_fitting_labels(labels, room - tabs_width(row)),
     )
     labels = fit_labels(labels, room - tabs_width(tabs) - tabs[-1].is_open)
     paint_tabs(frame, tabs)
@@ -97,22 +94,22 @@ def paint_tab_row(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     paint_labels(frame, x - labels_width(labels), 0, labels, BAR)
 
 
-def _completeness(labels: list[SourceLabel], room: int) -> tuple[int, bool]:
-    """Return a score for the labels that fit in `room` columns. The source counts least."""
-    fitting = fit_labels(labels, room)
+def _score_fitting_labels(labels: list[SourceLabel], width: int) -> tuple[int, bool]:
+    """Return a score for the labels that fit in `width` columns. The source counts least."""
+    fitting = fit_labels(labels, width)
     return sum(1 + (label in labels[1:]) for label in fitting), fitting == labels
 
 
-def paint_last_rows(frame: Frame, scene: Scene, screen: ScreenName) -> None:
+def paint_timeline_and_footer(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     """Draw the bottom rows of the screen: the timeline and the footer. While the user is typing,
     the input line replaces the footer.
     """
     if frame.height >= TIMELINE_MIN_HEIGHT and scene.now:
         y, labels = frame.height - 2, source_labels(scene, frame.width)
         if scene.line is not None:
-            paint_time_line(frame, scene, scene.line, y, labels)
+            paint_timeline_row(frame, scene, scene.line, y, labels)
         else:
-            paint_last_minutes(frame, scene, y, labels)
+            paint_recent_timeline(frame, scene, y, labels)
     if frame.height < 4:
         return
     if scene.typing is not None:

@@ -14,7 +14,7 @@ _BG: Final = "sheet.bg"
 _HINTS: Final = {"/": "enter applies the filter, esc clears it", ":": "tab completes, esc cancels"}
 
 
-def paint_typing(frame: Frame, line: TypedLine, scene: Scene) -> None:
+def paint_prompt_overlay(frame: Frame, line: TypedLine, scene: Scene) -> None:
     """Draw the line and its completions over a finished screen."""
     paint_input(frame, line)
     if frame.height >= 8 and line.completions:
@@ -52,7 +52,7 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
     first = 0
     while (
         line.completion_index > first
-        and _span(words[first : line.completion_index + 1]) > frame.width - 6
+        and _total_word_width(words[first : line.completion_index + 1]) > frame.width - 6
     ):
         first += 1
     x = 1 if first == 0 else frame.text(1, y, "… ", "muted", bg=_BG)
@@ -66,5 +66,5 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
         x = frame.text(x, y, word, "title" if selected else "muted", bg=_BG, bold=selected) + 2
 
 
-def _span(words: list[str]) -> int:
+def _total_word_width(words: list[str]) -> int:
     return sum(text_width(word) + 2 for word in words)

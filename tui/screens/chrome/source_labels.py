@@ -32,7 +32,7 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     first, *others = scene.source.split(",")
     more = f" +{len(others)}" if others else ""
     room = max(8, width // 3 - len(more))
-    forms = _address_forms(first)
+    forms = _address_abbreviations(first)
     if len(first) > room:
         first = first_fitting([first.rpartition("://")[2], *forms], room) or fit(first, room)
     labels = [SourceLabel(f"{first}{more}", "title", short_forms=forms)]
@@ -47,7 +47,7 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     return labels
 
 
-def _address_forms(source: str) -> tuple[str, ...]:
+def _address_abbreviations(source: str) -> tuple[str, ...]:
     """Return shorter names for an address, longest first. Return none for another kind of source."""
     scheme, _, rest = source.rpartition("://")
     address = rest.partition("?")[0]
@@ -59,8 +59,8 @@ def _address_forms(source: str) -> tuple[str, ...]:
     )
 
 
-def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
-    """Return the labels that fit in `room` columns. Later labels take priority.
+def fit_labels(labels: Sequence[SourceLabel], width: int) -> list[SourceLabel]:
+    """Return the labels that fit in `width` columns. Later labels take priority.
 
     The first label names the data source. If it doesn't fit, it is replaced with a short form, or
     omitted. An address is never truncated, because the rest could look like another address.
@@ -68,9 +68,9 @@ def fit_labels(labels: Sequence[SourceLabel], room: int) -> list[SourceLabel]:
     source, *others = labels
     fitting: list[SourceLabel] = []
     for label in reversed(others):
-        if labels_width([label, *fitting]) <= room:
+        if labels_width([label, *fitting]) <= width:
             fitting.insert(0, label)
-    columns = room - labels_width(fitting) - GAP
+    columns = width - labels_width(fitting) - GAP
     forms = [source.text, *source.short_forms]
     if not source.short_forms and columns >= _SOURCE_MIN:
         forms.append(f"…{source.text[1 - columns :]}")

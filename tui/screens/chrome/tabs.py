@@ -12,7 +12,7 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, Frame, Hit
+from tui.draw.frame import Button, ClickRegion, Frame
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tui.status.state.system import reports
 from tui.view.model import ClusterView
@@ -40,7 +40,7 @@ def tabs_width(tabs: tuple[Tab, ...]) -> int:
     return sum(tab.width for tab in tabs)
 
 
-def rooms_title(view: ClusterView) -> str:
+def rooms_tab_title(view: ClusterView) -> str:
     """Return the title of tab 8. An external system has no rooms, so the tab shows other data."""
     if reports(view, "rooms"):
         return SCREEN_TITLES["rooms"]
@@ -49,12 +49,12 @@ def rooms_title(view: ClusterView) -> str:
 
 def screen_titles(view: ClusterView) -> dict[ScreenName, str]:
     """Return the title of each screen for the given cluster."""
-    return {**SCREEN_TITLES, "rooms": rooms_title(view)}
+    return {**SCREEN_TITLES, "rooms": rooms_tab_title(view)}
 
 
 @lru_cache(maxsize=64)
-def choose_tabs(screen: ScreenName, width: int, room: int, rooms: str) -> tuple[Tab, ...]:
-    """Return the most complete row of tabs that fits in `room` columns. `width` is the width of the
+def choose_tabs(screen: ScreenName, width: int, free_columns: int, rooms: str) -> tuple[Tab, ...]:
+    """Return the most complete row of tabs that fits in `free_columns` columns. `width` is the width of the
     whole terminal, and `rooms` is the title of tab 8.
     """
     titles: dict[ScreenName, str] = {**SCREEN_TITLES, "rooms": rooms}
@@ -65,15 +65,15 @@ def choose_tabs(screen: ScreenName, width: int, room: int, rooms: str) -> tuple[
     elif width >= ALL_TABS_WIDTH:
         rows.append((Tab("", SCREEN_TITLES[screen], screen, is_open=True), *named))
     for count in range(_NAMED_MAX, -1, -1):
-        shared = _shared(screen, titles[screen], _TABS[count:])
+        shared = _overflow_tab(screen, titles[screen], _TABS[count:])
         rows.append((*named[:count], shared))
         if not shared.is_open:
             rows.append((*named[:count], shared._replace(title="…")))
             rows.append((*named[:count], shared._replace(digit="", title="…")))
-    return next((row for row in rows if tabs_width(row) <= room), rows[-1])
+    return next((row for row in rows if tabs_width(row) <= free_columns), rows[-1])
 
 
-def _shared(screen: ScreenName, title: str, hidden: tuple[ScreenName, ...]) -> Tab:
+def _overflow_tab(screen: ScreenName, title: str, hidden: tuple[ScreenName, ...]) -> Tab:
     if screen in hidden:
         following = hidden[(hidden.index(screen) + 1) % len(hidden)]
         return Tab(TAB_DIGITS[screen], f"{title}…", following, is_open=True)
@@ -85,17 +85,17 @@ def _shared(screen: ScreenName, title: str, hidden: tuple[ScreenName, ...]) -> T
 
 def paint_tabs(frame: Frame, tabs: tuple[Tab, ...]) -> None:
     """Draw the tab bar in the first row of the frame."""
-    paste_row(frame, _row(tabs, frame.width), 0)
+    paste_row(frame, _render_tab_row(tabs, frame.width), 0)
 
 
 def paste_row(frame: Frame, row: Frame, y: int) -> None:
     """Copy a cached row into a frame, with its click targets."""
     frame.paste(row, 0, y)
-    frame.hits += [Hit(hit.x, y, hit.width, 1, hit.target) for hit in row.hits]
+    frame.hits += [ClickRegion(hit.x, y, hit.width, 1, hit.target) for hit in row.hits]
 
 
 @lru_cache(maxsize=16)
-def _row(tabs: tuple[Tab, ...], width: int) -> Frame:
+def _render_tab_row(tabs: tuple[Tab, ...], width: int) -> Frame:
     frame = Frame(width, 1)
     frame.text(0, 0, " " * width, bg=BAR)
     x = 0

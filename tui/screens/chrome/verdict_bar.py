@@ -6,11 +6,11 @@ import re
 from typing import Final
 
 from tui.draw.frame import Frame
-from tui.draw.panel import paint_chip
+from tui.draw.panel import paint_badge
 from tui.glyphs import SETS, Glyphs
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.links import line_links
+from tui.screens.panels.links import status_line_links
 from tui.status.health.cluster_state import ClusterState, cluster_state
 from tui.status.health.verdict import brief_verdict
 from tui.view.format import StatusLine
@@ -39,14 +39,14 @@ def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
             return glyphs.dead, "bad", "bad.bg"
 
 
-def paint_state(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, str]:
+def paint_state_badge(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, str]:
     """Draw the status bar and the badge with the cluster state. Return the column at which the
     message starts, and the bar's colour role.
     """
     symbol, role, bar = _state_style(state, SETS[scene.glyphs])
     frame.text(0, ROW, " " * frame.width, bg=bar)
     label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
-    return paint_chip(frame, 0, ROW, label, role) + 1, bar
+    return paint_badge(frame, 0, ROW, label, role) + 1, bar
 
 
 def paint_verdict(
@@ -55,16 +55,16 @@ def paint_verdict(
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
-    x, bar = paint_state(frame, scene, cluster_state(scene.view, scene.now))
+    x, bar = paint_state_badge(frame, scene, cluster_state(scene.view, scene.now))
     room = max(1, frame.width - x - 1)
     # The charts of the Metrics tab measure the rates over other intervals than the verdict does.
     line = line or brief_verdict(scene.view, scene.now, room, rates=screen != "plots")
-    text = line.within(room)
+    text = line.text_for_width(room)
     first = _FIRST_SENTENCE.match(text)
     bold = first.end() if first else len(text)
     end = frame.text(x, ROW, text[:bold], "title", bg=bar, bold=True)
     end = frame.text(end, ROW, text[bold:], bg=bar)
-    for start, stop, jump in line_links(line, room, scene.view, screen):
+    for start, stop, jump in status_line_links(line, room, scene.view, screen):
         frame.hit(x + text_width(text[:start]), ROW, text_width(text[start:stop]), 1, jump)
     if detail and end + text_width(detail) + 4 <= frame.width:
         frame.right(frame.width - 1, ROW, detail, "muted", bg=bar)

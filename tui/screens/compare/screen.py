@@ -17,19 +17,19 @@ from cluster.experiments.compare.results import (
     SCHEDULES,
     ArchitectureResult,
     Comparison,
+    format_duration,
     percent,
-    seconds,
 )
 from tui.draw.axis import TimeAxis
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
-from tui.draw.sparkline import stacked_bar
+from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS
 from tui.scene import CompareState, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.glossary import explained_words
-from tui.screens.glossary.entry import meaning
+from tui.screens.glossary import find_glossary_terms
+from tui.screens.glossary.entry import definition_text
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.system import engine_info
 
@@ -79,7 +79,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         sidebar, body = body.split_left(_SIDEBAR_WIDTH)
         schedules, below = sidebar.split_top(3 * len(SCHEDULES) + 1)
         _paint_schedule_list(frame, scene, schedules)
-        paint_below = _paint_measures if comparison is None else _paint_architectures
+        paint_below = _paint_metric_definitions if comparison is None else _paint_architectures
         paint_below(frame, scene, below)
     elif body.height >= 13:
         schedules, body = body.split_top(4)
@@ -87,11 +87,11 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     if comparison is None:
         if not has_sidebar and body.height >= 25:
             body, measures = body.split_bottom(len(HEAD) + 2)
-            _paint_measures(frame, scene, measures)
+            _paint_metric_definitions(frame, scene, measures)
         _paint_architectures(frame, scene, body, show_hint=True)
         return frame
     row_height = 1 if body.height < 26 else 2 if body.height < 42 else 3
-    if row_height == 2 and body.height >= 27 and _verdict_rows(comparison, body.width) > 2:
+    if row_height == 2 and body.height >= 27 and _result_entry_height(comparison, body.width) > 2:
         row_height = 3
     result_rows = 3 + _COUNT * row_height if body.height >= 16 else 0
     strips, results = body.split_bottom(result_rows)
@@ -100,7 +100,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def picture(comparison: Comparison, scene: Scene, width: int) -> Frame:
+def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame:
     """Draw a comparison of architectures for export to a file. The frame is tall enough to show all
     of the text.
     """
@@ -108,7 +108,7 @@ def picture(comparison: Comparison, scene: Scene, width: int) -> Frame:
     scene = replace(scene, compare=state, exported=True)
     about = wrap(comparison.about, width - 4)
     mark_rows = len(_mark_rows(scene, comparison, width - 4))
-    row_height = _verdict_rows(comparison, width)
+    row_height = _result_entry_height(comparison, width)
     heights = (
         len(about) + 2,
         4 + mark_rows + 2 * len(comparison.rows),
@@ -178,24 +178,24 @@ def _origin(comparison: Comparison) -> tuple[str, ...]:
     return f"{seed}, {comparison.rate_per_s:.0f} operations/s each, {kind}", f"{seed}, {kind}"
 
 
-def _definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
+def _wrapped_definition(term: str, scene: Scene, width: int, rows: int) -> list[str]:
     """Return a term's glossary definition as wrapped lines. If the definition needs more than
     `rows` rows, only its first sentence is returned.
     """
-    entries = [word.explanation for word in explained_words(term, "compare")]
-    lines = wrap("".join(meaning(entry, scene) for entry in entries), max(1, width))
+    entries = [word.explanation for word in find_glossary_terms(term, "compare")]
+    lines = wrap("".join(definition_text(entry, scene) for entry in entries), max(1, width))
     if len(lines) > rows:
         return wrap(entries[0].definition, max(2, width), max_lines=max(1, rows), placeholder="…")
     return lines
 
 
-def _paint_measures(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_metric_definitions(frame: Frame, scene: Scene, box: Box) -> None:
     inner = paint_panel(frame, box, "Measurements")
     step = inner.height // len(HEAD)
     for index, term in enumerate(HEAD):
         y = inner.y + index * step
         frame.text(inner.x, y, term, "title", bold=True)
-        for row, line in enumerate(_definition(term, scene, inner.width - 13, step)):
+        for row, line in enumerate(_wrapped_definition(term, scene, inner.width - 13, step)):
             frame.text(inner.x + 13, y + row, line, "muted")
 
 
@@ -204,7 +204,7 @@ def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, show_hint: boo
     inner = paint_panel(frame, box, "Architectures")
     if show_hint:
         line, inner = inner.split_top(2 if inner.height >= 2 * _COUNT + 2 else 1)
-        _paint_invitation(frame, scene, line)
+        _paint_start_prompt(frame, scene, line)
     step = max(1, inner.height // _COUNT)
     tall = step >= 7
     for index, name in enumerate(ARCHITECTURES[: inner.height]):
@@ -212,12 +212,12 @@ def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, show_hint: boo
         frame.text(inner.x, y, name, "title", bold=True)
         x = inner.x + NAME
         if inner.width >= 70:
-            x = _paint_roles(frame, scene, x, y, name, tall=tall)
-        for row, line in enumerate(_definition(name, scene, inner.right - x, step)):
+            x = _paint_node_roles(frame, scene, x, y, name, tall=tall)
+        for row, line in enumerate(_wrapped_definition(name, scene, inner.right - x, step)):
             frame.text(x, y + row, line)
 
 
-def _paint_roles(
+def _paint_node_roles(
     frame: Frame, scene: Scene, x: int, y: int, name: ArchitectureName, *, tall: bool
 ) -> int:
     """Draw an architecture's nodes with the master marked, and return the column after them."""
@@ -232,14 +232,14 @@ def _paint_roles(
     return x + nodes * step + 1
 
 
-def _paint_invitation(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_start_prompt(frame: Frame, scene: Scene, box: Box) -> None:
     state = scene.compare
     if state.error:
         frame.text(box.x, box.y, fit(state.error, box.width), "bad")
     elif state.playing is not None:
         frame.text(box.x, box.y, fit(f"Running {state.playing}…", box.width), "warn")
     elif scene.takes_keys:
-        x = paint_chip(frame, box.x, box.y, "enter", "accent") + 1
+        x = paint_badge(frame, box.x, box.y, "enter", "accent") + 1
         action = f"simulates {state.chosen} on each architecture."
         variants = (f"{action} The live cluster is not affected.", action, "runs the comparison.")
         frame.text(x, box.y, first_fitting(variants, box.right - x))
@@ -295,7 +295,7 @@ def _paint_availability(
         frame.runs(inner.x, row, caption)
 
 
-def _mark_shape(scene: Scene, *, is_failure: bool) -> tuple[str, str]:
+def _mark_symbol_and_colour(scene: Scene, *, is_failure: bool) -> tuple[str, str]:
     down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
     return (down, "bad") if is_failure else (up, "good")
 
@@ -306,7 +306,7 @@ def _paint_marks(
     starts = [axis.x + axis.column(mark.at_us) for mark in comparison.marks]
     ends = [*starts, axis.x + axis.width + 1][1:]
     for mark, x, end in zip(comparison.marks, starts, ends, strict=True):
-        frame.text(x, y, *_mark_shape(scene, is_failure=mark.harm), bold=True)
+        frame.text(x, y, *_mark_symbol_and_colour(scene, is_failure=mark.harm), bold=True)
         if labelled:
             frame.text(x + 2, y, first_fitting((mark.text,), end - x - 3), "muted")
 
@@ -324,7 +324,7 @@ def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledT
             used = -3
         else:
             rows[-1].append(("   ", ""))
-        rows[-1] += [_mark_shape(scene, is_failure=mark.harm), (text, "")]
+        rows[-1] += [_mark_symbol_and_colour(scene, is_failure=mark.harm), (text, "")]
         used += 4 + len(text)
     return rows
 
@@ -337,14 +337,14 @@ def _paint_strip(
         start = min(box.width - 1, bucket.began * box.width // comparison.lasting_us)
         end = (bucket.began + comparison.bucket_us) * box.width // comparison.lasting_us
         for column in range(start, min(box.width, max(start + 1, end))):
-            tried[column] += bucket.tried
+            tried[column] += bucket.attempted_count
             succeeded[column] += bucket.ok
     # A full strip is lower than its box, which leaves a gap below the strip above it.
     full = 1 - min(1, box.height / 4) / box.height
     for x, (total, ok) in enumerate(zip(tried, succeeded, strict=True), box.x):
         if ok:
             share = full if ok == total else min(full * ok / total, full - 0.125 / box.height)
-            for up, char in enumerate(stacked_bar(share, box.height, scene.glyphs), 1):
+            for up, char in enumerate(vertical_bar_glyphs(share, box.height, scene.glyphs), 1):
                 frame.text(x, box.bottom - up, char, "band" if ok == total else "warn")
         elif total:
             frame.text(x, box.bottom - 1, SETS[scene.glyphs].dead, "bad")
@@ -363,7 +363,7 @@ def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 # --- results ---------------------------------------------------------------------------------------
 
 
-def figures_of(row: ArchitectureResult) -> list[tuple[str, str]]:
+def result_cells(row: ArchitectureResult) -> list[tuple[str, str]]:
     """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
     measures = row.measures
     share = measures.total.share
@@ -371,15 +371,15 @@ def figures_of(row: ArchitectureResult) -> list[tuple[str, str]]:
     both = measures.dual_master_us
     return [
         ("–" if share is None else percent(share), "" if share and share > 0.99 else "warn"),
-        (seconds(measures.longest_outage.us), ""),
+        (format_duration(measures.longest_outage.us), ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
-        (seconds(both) if row.reigns else "–", "bad" if both else ""),
+        (format_duration(both) if row.reigns else "–", "bad" if both else ""),
         (percent(row.moved_share), "warn" if row.moved_share > 0.5 else ""),
     ]
 
 
-def _verdict_rows(comparison: Comparison, panel_width: int) -> int:
+def _result_entry_height(comparison: Comparison, panel_width: int) -> int:
     """Return the height, in rows, of one architecture's entry in the results table. The height fits
     the measurements and the longest written conclusion.
     """
@@ -426,7 +426,7 @@ def _paint_results(
     for index, result in enumerate(comparison.rows):
         y = inner.y + 1 + index * row_height
         frame.text(inner.x, y, result.architecture, "title", bold=True)
-        for edge, (text, role) in zip(edges.values(), figures_of(result), strict=False):
+        for edge, (text, role) in zip(edges.values(), result_cells(result), strict=False):
             frame.right(edge, y, text, role, bold=role == "bad")
         if row_height > skipped:
             width = max(2, inner.right - verdict_x)

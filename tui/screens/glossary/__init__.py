@@ -49,7 +49,7 @@ EXPLANATIONS: Final[tuple[Explanation, ...]] = tuple(
 )
 
 
-class FoundWord(NamedTuple):
+class GlossaryMatch(NamedTuple):
     """A glossary term that was found in a line of text, with its position and its definition."""
 
     start: int
@@ -68,7 +68,7 @@ _WORD_BEGINS: Final = r"(?<![\w/-])"
 
 
 @cache
-def _vocabulary(screen: ScreenName) -> _Vocabulary:
+def _screen_vocabulary(screen: ScreenName) -> _Vocabulary:
     """Return the glossary terms for a screen. Entries specific to the screen take precedence over
     general entries.
     """
@@ -88,17 +88,17 @@ def _vocabulary(screen: ScreenName) -> _Vocabulary:
     )
 
 
-def explained_words(line: str, screen: ScreenName) -> list[FoundWord]:
+def find_glossary_terms(line: str, screen: ScreenName) -> list[GlossaryMatch]:
     """Return the terms in a line that have a glossary entry, from left to right."""
-    pattern, explanations = _vocabulary(screen)
+    pattern, explanations = _screen_vocabulary(screen)
     return [
-        FoundWord(match.start(), match.end(), explanations[match.lastindex - 1])
+        GlossaryMatch(match.start(), match.end(), explanations[match.lastindex - 1])
         for match in pattern.finditer(line)
         if match.lastindex is not None
     ]
 
 
-def current_value(word: str, scene: Scene) -> str:
+def describe_current_value(word: str, scene: Scene) -> str:
     """Return a sentence that gives the cluster's current values for a general glossary term. Return
     an empty string if the term has no such values.
     """

@@ -17,7 +17,7 @@ Words = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""
 
 
-def _nothing(_scene: Scene) -> str:
+def _empty_text(_scene: Scene) -> str:
     return ""
 
 
@@ -28,7 +28,7 @@ class Explanation(Struct, frozen=True):
     """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
     the start of a text, because it means something else within a sentence."""
     definition: str
-    current_values: Words = _nothing
+    current_values: Words = _empty_text
     """Returns the sentence with the current values."""
     screens: tuple[ScreenName, ...] = ()
     """The screens on which the entry applies. Empty for all."""
@@ -42,14 +42,16 @@ class Explanation(Struct, frozen=True):
     """A sentence that follows `definition`, and that a small panel omits."""
 
 
-def explain(entry: Explanation, scene: Scene) -> str:
+def definition_with_values(entry: Explanation, scene: Scene) -> str:
     """Return the meaning of an entry, followed by a line with its current values."""
     if entry.figure is not None and (missing := unavailable_reason(scene.view, entry.figure)):
         return missing
-    return "\n".join(part for part in (meaning(entry, scene), entry.current_values(scene)) if part)
+    return "\n".join(
+        part for part in (definition_text(entry, scene), entry.current_values(scene)) if part
+    )
 
 
-def meaning(entry: Explanation, scene: Scene) -> str:
+def definition_text(entry: Explanation, scene: Scene) -> str:
     """Return the definition of a glossary entry. The wording depends on the kind of cluster that is
     being shown.
     """

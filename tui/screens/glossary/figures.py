@@ -26,7 +26,7 @@ MOST: Final = 3
 """The most examples that a sentence lists."""
 
 
-def abbreviated(parts: Iterable[str]) -> str:
+def join_truncated(parts: Iterable[str]) -> str:
     """Join the first few items into a list, and end it with "N more" if there are too many."""
     found = list(parts)
     more = [f"{len(found) - MOST + 1} more"] if len(found) > MOST else []
@@ -38,55 +38,55 @@ def live_nodes(scene: Scene) -> list[NodeView]:
     return [node for node in scene.view.nodes.values() if is_live(node, scene.now)]
 
 
-def in_state(*words: StateName) -> Words:
+def make_state_describer(*state_names: StateName) -> Words:
     """Return a function that names the nodes in one of these states."""
 
-    def said(scene: Scene) -> str:
+    def describe_matching_nodes(scene: Scene) -> str:
         states = node_states(scene.view, scene.now)
-        found = {name: state.label for name, state in states.items() if state.word in words}
+        found = {name: state.label for name, state in states.items() if state.word in state_names}
         if not found:
-            return f"No node is {words[0]} now."
+            return f"No node is {state_names[0]} now."
         if len(found) > MOST:
-            return f"{len(found)} of {len(states)} nodes are {words[0]} now."
-        return f"Now {abbreviated(f'{name} is {word}' for name, word in found.items())}."
+            return f"{len(found)} of {len(states)} nodes are {state_names[0]} now."
+        return f"Now {join_truncated(f'{name} is {word}' for name, word in found.items())}."
 
-    return said
+    return describe_matching_nodes
 
 
-def alive_now(scene: Scene) -> str:
+def describe_alive_nodes(scene: Scene) -> str:
     states = node_states(scene.view, scene.now)
     well = sum(state.healthy for state in states.values())
     others = [f"{name} is {state.label}" for name, state in states.items() if not state.healthy]
     if not others:
         return f"All {well} nodes are alive now."
-    return f"Now {well} of {len(states)} are alive; {abbreviated(others)}."
+    return f"Now {well} of {len(states)} are alive; {join_truncated(others)}."
 
 
-def nodes_now(scene: Scene) -> str:
+def describe_reporting_nodes(scene: Scene) -> str:
     live = len(live_nodes(scene))
     return f"{live} of {len(scene.view.nodes)} nodes are reporting."
 
 
-def selected_node_now(scene: Scene) -> str:
-    return about_node(scene, scene.selected) if scene.selected else ""
+def describe_selected_node(scene: Scene) -> str:
+    return describe_node_state(scene, scene.selected) if scene.selected else ""
 
 
-def about_node(scene: Scene, name: NodeId) -> str:
+def describe_node_state(scene: Scene, name: NodeId) -> str:
     """Describe a node's state in one sentence."""
     return node_sentence(scene.view, name, scene.now).text if name in scene.view.nodes else ""
 
 
-def hints_now(scene: Scene) -> str:
+def describe_hints(scene: Scene) -> str:
     kept = [
         f"{node.name} holds {depth.count:,} for {depth.target}"
         for node in live_nodes(scene)
         for depth in node.hints
         if depth.count
     ]
-    return f"Now {abbreviated(kept)}." if kept else "No node holds hints now."
+    return f"Now {join_truncated(kept)}." if kept else "No node holds hints now."
 
 
-def partitions_now(scene: Scene) -> str:
+def describe_partitions(scene: Scene) -> str:
     ring = common_ring(scene.view.nodes, scene.now)
     if ring is None:
         return ""
@@ -95,7 +95,7 @@ def partitions_now(scene: Scene) -> str:
     return f"There are {ring.partitions}, with {counted(ring.replicas, 'replica')} each."
 
 
-def replicas_now(scene: Scene) -> str:
+def describe_replicas(scene: Scene) -> str:
     counts = partitions_by_replica_count(
         scene.view.nodes, agreement(scene.view, scene.now), scene.now
     )
@@ -108,7 +108,7 @@ def replicas_now(scene: Scene) -> str:
     return f"Now {short} of {sum(counts)} partitions lack a replica."
 
 
-def shares_now(scene: Scene) -> str:
+def describe_ring_shares(scene: Scene) -> str:
     ring = common_ring(scene.view.nodes, scene.now)
     held = replicas_per_member(ring) if ring is not None else {}
     total = sum(held.values())
@@ -119,12 +119,12 @@ def shares_now(scene: Scene) -> str:
     return f"{even}; {most} has the most, {100 * held[most] / total:.1f}%."
 
 
-def keys_now(scene: Scene) -> str:
+def describe_key_count(scene: Scene) -> str:
     live = [node for node in live_nodes(scene) if node.keys]
     return f"{live[0].name} stores {live[0].keys:,} of them." if live else ""
 
 
-def last_heard_now(scene: Scene) -> str:
+def describe_last_heard(scene: Scene) -> str:
     last = {
         name: max((node.last_contact.get(name, 0) for node in live_nodes(scene)), default=0)
         for name in scene.view.nodes
@@ -136,7 +136,7 @@ def last_heard_now(scene: Scene) -> str:
     return f"The longest silence is that of {longest}, at {duration(scene.now - known[longest])}."
 
 
-def agreement_now(scene: Scene) -> str:
+def describe_view_agreement(scene: Scene) -> str:
     membership = agreement(scene.view, scene.now)
     if membership.network_groups:
         return f"The cluster is split: {' | '.join(listed(list(s), 4) for s in membership.network_groups)}."
@@ -147,16 +147,18 @@ def agreement_now(scene: Scene) -> str:
     return f"Now {membership.agreeing} of {len(membership.observers)} views are the same."
 
 
-def incarnations_now(scene: Scene) -> str:
+def describe_incarnations(scene: Scene) -> str:
     raised = [
         f"{node.name} has {node.incarnation}"
         for node in scene.view.nodes.values()
         if node.incarnation
     ]
-    return f"Now {abbreviated(raised)}." if raised else "No node has had to refute a suspicion yet."
+    return (
+        f"Now {join_truncated(raised)}." if raised else "No node has had to refute a suspicion yet."
+    )
 
 
-def masters_now(scene: Scene) -> str:
+def describe_masters(scene: Scene) -> str:
     found = leaders(scene.view, scene.now)
     if architecture_of(scene.view) == "masterless" and not found:
         return "This cluster has none."
@@ -169,7 +171,7 @@ def _latest(value: Callable[[Sample], int], metric: str) -> Words:
     reported the value.
     """
 
-    def said(scene: Scene) -> str:
+    def describe_peak(scene: Scene) -> str:
         found = {
             node.name: max(
                 (value(sample) for sample in node.samples if sample.at > scene.now - NOW_US),
@@ -182,7 +184,7 @@ def _latest(value: Callable[[Sample], int], metric: str) -> Words:
         worst = max(found, key=lambda name: found[name])
         return f"{metric} {latency(found[worst])}, at {worst}."
 
-    return said
+    return describe_peak
 
 
 p99_now: Final = _latest(lambda s: max(s.rates.put_p99_us, s.rates.get_p99_us), "Now it is at most")
@@ -190,30 +192,30 @@ p50_now: Final = _latest(lambda s: max(s.rates.put_p50_us, s.rates.get_p50_us), 
 lag_now: Final = _latest(lambda s: s.lag_us, "Now the worst is")
 
 
-def acknowledged_now(scene: Scene) -> str:
+def describe_acked_writes(scene: Scene) -> str:
     load = scene.view.load
     if load is None or not load.acknowledged:
         return ""
     return f"{load.acknowledged:,} writes were acknowledged so far."
 
 
-def write_rate_now(scene: Scene) -> str:
+def describe_write_rate(scene: Scene) -> str:
     last = scene.view.history[-1].answers_per_s if scene.view.history else -1.0
     return f"Now {last:.0f}." if last >= 0 else ""
 
 
-def operations_now(scene: Scene) -> str:
+def describe_operation_rate(scene: Scene) -> str:
     rates = [trend(node, scene.now, operations).now for node in live_nodes(scene)]
     known = [rate for rate in rates if rate >= 0]
     return f"Now {sum(known):.0f} on all nodes together." if known else ""
 
 
-def rooms_now(scene: Scene) -> str:
+def describe_room_count(scene: Scene) -> str:
     rooms = scene.view.rooms.by_name
     return f"There are {len(rooms):,}." if rooms else ""
 
 
-def incidents_now(scene: Scene) -> str:
+def describe_incidents(scene: Scene) -> str:
     past = scene.view.incidents
     if not past:
         return "Nothing has failed yet."
@@ -225,12 +227,12 @@ def incidents_now(scene: Scene) -> str:
     )
 
 
-def facts_now(scene: Scene) -> str:
+def describe_fact_count(scene: Scene) -> str:
     lost = f", {scene.view.lost:,} were missed" if scene.view.lost else ""
     return f"{scene.view.facts:,} were received{lost}."
 
 
-def suspicions_now(scene: Scene) -> str:
+def describe_suspicion_deadline(scene: Scene) -> str:
     """Describe how long it is until the next suspected node is declared dead."""
     due = [
         (belief.deadline, name)
@@ -239,6 +241,6 @@ def suspicions_now(scene: Scene) -> str:
         if belief.deadline > scene.now and belief.state.word == "suspect"
     ]
     if not due:
-        return in_state("suspect")(scene)
+        return make_state_describer("suspect")(scene)
     at, name = min(due)
     return f"{name} has {duration(at - scene.now)} left to respond."

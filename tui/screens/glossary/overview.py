@@ -6,22 +6,26 @@ from typing import Final
 
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
-from tui.screens.glossary.figures import agreement_now, alive_now, last_heard_now
+from tui.screens.glossary.figures import (
+    describe_alive_nodes,
+    describe_last_heard,
+    describe_view_agreement,
+)
 
 _OVERVIEW: Final[tuple[ScreenName, ...]] = ("home",)
 
 ENTRIES: Final = (
     E(("Membership",),
       "The nodes of the cluster and their states. Every node probes the other nodes, and no node is in charge.",
-      alive_now, external_definition="The nodes of the {} cluster, and the state that each reports for the other members."),
+      describe_alive_nodes, external_definition="The nodes of the {} cluster, and the state that each reports for the other members."),
     E(("as seen by each node", "seen alive by", "seen by"),
       "Each narrow column shows how one node sees the row's node. A dash means that the observer isn't reporting.",
-      agreement_now, screens=_OVERVIEW),
+      describe_view_agreement, screens=_OVERVIEW),
     E(("agree", "agrees", "views", "agreement"),
       "Each node has its own view of which nodes are alive. A change takes time to spread, so views can differ.",
-      agreement_now),
+      describe_view_agreement),
     E(("last heard",), "The time since another node last received a message directly from this node.",
-      last_heard_now, screens=_OVERVIEW),
+      describe_last_heard, screens=_OVERVIEW),
     E(("acted as master", "as master"),
       "The periods in which each node acted as the master. Full red blocks mark two masters at once.",
       screens=_OVERVIEW),

@@ -6,11 +6,7 @@ from typing import Final
 
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
-from tui.screens.glossary.figures import (
-    agreement_now,
-    p99_now,
-    rooms_now,
-)
+from tui.screens.glossary.figures import describe_room_count, describe_view_agreement, p99_now
 
 _COMPARE: Final[tuple[ScreenName, ...]] = ("compare",)
 _PLOTS: Final[tuple[ScreenName, ...]] = ("plots",)
@@ -19,7 +15,7 @@ _ROOMS: Final[tuple[ScreenName, ...]] = ("rooms",)
 ENTRIES: Final = (
     E(("room", "rooms", "Room", "Rooms"),
       "A room is a named process with stored state. Each room runs once, on the node that the ring assigns.",
-      rooms_now,
+      describe_room_count,
       figure="rooms"),
     E(("mailbox",), "The number of requests that wait in this node's busiest room.", screens=_ROOMS),
     E(("requests/s",), "The requests that this node's rooms handle per second.", screens=_ROOMS),
@@ -48,7 +44,7 @@ ENTRIES: Final = (
     E(("Traffic", "traffic", "between nodes"), "The total that all nodes send to each other, by message type.",
       screens=_PLOTS),
     E(("Convergence", "changes", "converged", "spreading"),
-      "The time that each membership change took to reach every node.", agreement_now,
+      "The time that each membership change took to reach every node.", describe_view_agreement,
       screens=_PLOTS),
     E(("at the clients", "at the nodes"), "Where the requests were counted.", screens=_PLOTS),
     E(("Memory", "resident"), "The physical memory that all nodes use together.", screens=_PLOTS),

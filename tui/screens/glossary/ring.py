@@ -6,9 +6,7 @@ from typing import Final
 
 from tui.names import ScreenName
 from tui.screens.glossary.entry import E
-from tui.screens.glossary.figures import (
-    replicas_now,
-)
+from tui.screens.glossary.figures import describe_replicas
 
 _PICTURE: Final[tuple[ScreenName, ...]] = ("home", "ring", "flow", "recovery")
 _TABLE: Final[tuple[ScreenName, ...]] = ("home", "ring")
@@ -18,7 +16,7 @@ ENTRIES: Final = (
     E(("vnode", "vnodes"), "Another name for a partition: a fixed range of key hashes that is assigned to nodes as a unit."),
     E(("replicas up", "replica up", "all up", "or none up", "none up", "only 2"),
       "The band's colour shows how many replicas of each partition are up: all, a quorum, or fewer.",
-      replicas_now, screens=_PICTURE,
+      describe_replicas, screens=_PICTURE,
       external_definition="Every member that {} lists is alive.",
       master_definition="The band's colour shows whether the master and the replicas of each range of slots are up."),
     E(("replica down", "no master"), "Slots are served while their master is up. A replica can take over if the master fails.",

@@ -24,10 +24,10 @@ from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.key_detail import (
     KEY_TARGET,
+    compare_with_replicas,
     count_replaced_values,
     format_context,
     history,
-    relation,
     replica_summary,
     used_keys,
     value_text,
@@ -36,9 +36,9 @@ from tui.status.state.coverage import common_ring, node_state
 from tui.status.state.placement import Location, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import StatusLine, counted, latency, listed, running_duration
-from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReading
-from tui.view.key_operation import describe_operation, shorten
+from tui.view.format import StatusLine, counted, format_running_time, latency, listed
+from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReadResult
+from tui.view.key_operation import describe_operation, truncate_label
 from tui.view.text_width import text_width
 
 USED_MAX: Final = 200
@@ -73,7 +73,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         top, body = body.split_top(3)
         _paint_key_row(frame, scene, top, keys, seen.typing or seen.key)
     body = _paint_replicas(frame, scene, body, seen)
-    body = _paint_operation(frame, scene, body, seen.key)
+    body = _paint_last_operation(frame, scene, body, seen.key)
     if seen.readings and body.height >= len(seen.readings) + 5:
         body, bottom = body.split_bottom(len(seen.readings) + 2)
         _paint_reads(frame, bottom, seen.readings)
@@ -84,7 +84,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 def _line(frame: Frame, box: Box, row: int, text: str, role: str = "", column: int = 0) -> None:
     """Write one line of a panel, shortened to the panel's width."""
     if row < box.height and box.width - column > 1:
-        frame.text(box.x + column, box.y + row, shorten(text, box.width - column), role)
+        frame.text(box.x + column, box.y + row, truncate_label(text, box.width - column), role)
 
 
 # --- the list of keys -----------------------------------------------------------------------------
@@ -112,7 +112,7 @@ def _paint_key_column(
         if (use := uses.get(key)) is not None:
             action = "written" if use.written else "read"
             frame.right(
-                inner.right, y, f"{action} {running_duration(scene.now - use.at)} ago", "muted"
+                inner.right, y, f"{action} {format_running_time(scene.now - use.at)} ago", "muted"
             )
 
 
@@ -132,7 +132,7 @@ def _paint_key_row(
 
 
 def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: bool) -> int:
-    text = f"{'◆' if selected else ' '} {shorten(key, width)}"
+    text = f"{'◆' if selected else ' '} {truncate_label(key, width)}"
     end = frame.text(x, y, text, "accent" if selected else "", bold=selected)
     frame.hit(x, y, end - x, 1, KEY_TARGET + key)
     return end
@@ -164,7 +164,7 @@ def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspectio
     table_rows = gap + 1 + len(nodes) if nodes else 0
     box, rest = area.split_top(len(notes) + table_rows + 2)
     title = (
-        f"Replicas of {shorten(inspection.key, max(8, area.width - 36))}"
+        f"Replicas of {truncate_label(inspection.key, max(8, area.width - 36))}"
         if inspection.key
         else "Replicas"
     )
@@ -205,7 +205,7 @@ def _paint_table(
         if copy.node in scene.view.nodes:
             state = node_state(scene.view, copy.node, scene.now)
             _line(frame, box, row, state.glyph(scene.glyphs), state.role)
-        name = shorten(copy.node, role_x - 4)
+        name = truncate_label(copy.node, role_x - 4)
         _line(frame, box, row, name, "selection" if copy.node == scene.selected else "title", 2)
         if copy.node == scene.selected:
             _line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
@@ -214,11 +214,13 @@ def _paint_table(
         _line(frame, box, row, *role, role_x)
         if not inspection.copies:
             continue
-        _line(frame, box, row, *_VERSIONS[relation(copy, inspection.copies)], version_x)
+        _line(
+            frame, box, row, *_VERSIONS[compare_with_replicas(copy, inspection.copies)], version_x
+        )
         if copy.held is None:
             _line(frame, box, row, copy.error or "not queried yet", "faint", vector_x)
             continue
-        context = shorten(format_context(copy.held.context), value_x - vector_x - 1)
+        context = truncate_label(format_context(copy.held.context), value_x - vector_x - 1)
         _line(frame, box, row, context, "", vector_x)
         values = [value_text(sibling) for sibling in copy.held.siblings]
         _line(frame, box, row, " | ".join(values) or "–", "warn" if values[1:] else "", value_x)
@@ -227,7 +229,7 @@ def _paint_table(
 # --- the user's operation, the history and the reads ----------------------------------------------
 
 
-def _paint_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Box:
+def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Box:
     """Draw the result of the user's last operation, if that operation was on this key. Return the
     part of the area that is still free.
     """
@@ -274,7 +276,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
         _line(frame, inner, row, event.text, "" if event.tone == "plain" else event.tone, text_x)
 
 
-def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReading, ...]) -> None:
+def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReadResult, ...]) -> None:
     subtitle = f"what a client gets now via {readings[0].through}"
     inner = paint_panel(frame, box, "Reads", subtitle=subtitle)
     for row, reading in enumerate(readings):
@@ -283,7 +285,7 @@ def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReading, ...]) -> No
         _line(frame, inner, row, _describe_read(reading), role, 16)
 
 
-def _describe_read(reading: KeyReading) -> str:
+def _describe_read(reading: KeyReadResult) -> str:
     source = f"from {listed(reading.replicas)} in {latency(reading.took_us)}"
     match reading.status:
         case 200:

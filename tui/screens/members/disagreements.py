@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from tui.draw.frame import Frame, Jump
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.draw.sparkline import paint_spark, spark
-from tui.draw.stretch import Slots, history_slots, stretched
+from tui.draw.stretch import TimeBuckets, history_buckets, stretched
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.panels.matrix_tiles import node_labels
@@ -36,7 +36,7 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
     has_heard = reports(scene.view, "heard")
     chart_x = heard_x + (max(12, width + 8) if has_heard else 11)
     columns = inner.right - chart_x
-    slots = history_slots(history[0].at if history else scene.now, scene.now, columns)
+    slots = history_buckets(history[0].at if history else scene.now, scene.now, columns)
     frame.text(inner.x, inner.y, "node", "muted")
     frame.right(lag_right, inner.y, "lag", "muted")
     frame.text(heard_x, inner.y, "last heard" * has_heard, "muted")
@@ -80,7 +80,7 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _paint_missed_changes(
-    frame: Frame, scene: Scene, box: Box, node: NodeView, slots: Slots
+    frame: Frame, scene: Scene, box: Box, node: NodeView, slots: TimeBuckets
 ) -> None:
     points = [
         (s.at, float(s.behind[node.name])) for s in scene.view.history if node.name in s.behind
@@ -113,7 +113,7 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     if not periods:
         frame.text(inner.x, inner.y, "No views have differed yet.", "faint")
-    shown = [_with_cause(scene, period) for period in periods[-inner.height :]]
+    shown = [_relabel_if_split(scene, period) for period in periods[-inner.height :]]
     lengths = [(period.ended or scene.now) - period.began for period in shown]
     times = [_duration_text(scene, us) for us in lengths]
     text_x, text_right = inner.x + 9, inner.right - max(map(len, times), default=0) - 1
@@ -125,14 +125,14 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
         role = "" if period.ended else "warn"
         frame.text(inner.x, y, clock(scene, period.began, 0), "faint")
         frame.hit(inner.x, y, 8, 1, Jump("matrix", at=period.began))
-        frame.text(text_x, y, _summary(period, text_right - text_x), role)
+        frame.text(text_x, y, _disagreement_summary(period, text_right - text_x), role)
         if text_right - bar_x >= 4:
             bar = max(1, round(us / max(1, *lengths) * (text_right - bar_x)))
             frame.text(bar_x, y, SETS[scene.glyphs].bar * bar, role or "gossip")
         frame.right(inner.right, y, time, role)
 
 
-def _with_cause(scene: Scene, period: Disagreement) -> Disagreement:
+def _relabel_if_split(scene: Scene, period: Disagreement) -> Disagreement:
     """Relabel a membership disagreement as a network split if a split caused it.
 
     The original label would mislead, because each side of a split reports the other side as failed.
@@ -153,7 +153,7 @@ def _duration_text(scene: Scene, us: int) -> str:
     return duration(us, minutes=False)
 
 
-def _summary(period: Disagreement, width: int) -> str:
+def _disagreement_summary(period: Disagreement, width: int) -> str:
     about = f"about {counted(len(period.subjects), 'node')}"
     variants = [period.text or "views differ", f"views differ {about}", "views differ"]
     return first_fitting(variants, width) or fit(variants[0], width)

@@ -13,20 +13,20 @@ from msgspec import Struct
 
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, Jump, StyledText
-from tui.draw.panel import Box, first_fitting, paint_chip, paint_panel
+from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel
 from tui.draw.sparkline import spark
-from tui.glyphs import SETS, spell_for_glyphs
+from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene
-from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import state_glyph
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.metrics import GossipForecast, gossip_forecast
 from tui.status.state.agreement import Agreement, agreement, suspected_by_majority
 from tui.status.state.system import engine_info, has_suspect_state, never_responded
-from tui.status.text.event_log import belief_text
+from tui.status.text.event_log import member_status_text
 from tui.view.format import counted, duration, latency, listed
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import Belief
 from tui.view.series import Series
 from tui.view.text_width import text_width
@@ -56,14 +56,14 @@ class MembershipChange(Struct, frozen=True):
         return next(iter(self.holders.values()))
 
 
-class _Branch(NamedTuple):
+class _GossipTreeRow(NamedTuple):
     name: NodeId
     belief: Belief
     prefix: str
     """The lines of the tree in front of the name."""
 
 
-_NEWS: Final = Memo[MembershipChange | None](8)
+_NEWS: Final = IdentityCache[MembershipChange | None](8)
 
 
 def latest_change(scene: Scene) -> MembershipChange | None:
@@ -75,7 +75,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
     """
     membership = agreement(scene.view, scene.now)
 
-    def choose() -> MembershipChange | None:
+    def find_latest_change() -> MembershipChange | None:
         failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
         ignored = suspected_by_majority(membership.subjects, membership.observers)
         changes = [_change_of(scene, membership, name, ignored) for name in membership.subjects]
@@ -85,7 +85,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
             default=None,
         )
 
-    return _NEWS.get(membership, scene.selected, choose)
+    return _NEWS.get(membership, scene.selected, find_latest_change)
 
 
 def _change_of(
@@ -118,11 +118,11 @@ def measured_time(scene: Scene, us: int) -> str:
     """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
     "< interval".
     """
-    precision = _precision_us(scene)
+    precision = _poll_interval_us(scene)
     return f"< {duration(precision)}" if precision and us < precision else latency(us)
 
 
-def _precision_us(scene: Scene) -> int:
+def _poll_interval_us(scene: Scene) -> int:
     engine = engine_info(scene.view)
     return engine.every_us if engine is not None else 0
 
@@ -137,11 +137,11 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
     if news is None:
         event = "spread between nodes" if gossips else "been detected by several nodes"
         inner = paint_panel(frame, box, title)
-        _paint_wrapped(frame, inner, f"No membership change has {event} yet.")
+        _paint_caption_if_fits(frame, inner, f"No membership change has {event} yet.")
         return
     _, role = state_glyph(SETS[scene.glyphs], news.first.state)
     label = node_labels(scene, 12)[news.subject]
-    status = [belief_text(NodeId(name), news.first.state) for name in (news.subject, label)]
+    status = [member_status_text(NodeId(name), news.first.state) for name in (news.subject, label)]
     if role == "dead" and news.subject in agreement(scene.view, scene.now).isolated:
         status = [f"{name} marked dead" for name in (news.subject, label)]  # It is still running.
     inner = paint_panel(
@@ -154,7 +154,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
     )
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
         return
-    branches = _branches(news)
+    branches = _gossip_tree_rows(news)
     rows = inner.height - bool(news.unaware)
     shown = branches if len(branches) <= rows else branches[: max(0, rows - 1)]
     step = 2 if 2 * len(branches) + 1 <= rows else 1
@@ -162,7 +162,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
     labels = node_labels(scene, 8 if inner.width < 60 else 20)
     for branch in shown:
         line = Box(inner.x, y, inner.width, step)
-        _paint_branch(frame, scene, line, branch, labels[branch.name], news.first.since)
+        _paint_tree_row(frame, scene, line, branch, labels[branch.name], news.first.since)
         y += step
     if len(shown) < len(branches) and rows:
         frame.text(inner.x + _TIME_WIDTH + 1, y, f"… {len(branches) - len(shown)} more", "muted")
@@ -173,10 +173,10 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
         frame.text(inner.x, y, first_fitting(variants, inner.width), "warn")
         y += 1
     if engine_info(scene.view) is None:
-        _paint_wrapped(frame, inner.split_top(y + 1 - inner.y)[1], _CAPTION, at_bottom=True)
+        _paint_caption_if_fits(frame, inner.split_top(y + 1 - inner.y)[1], _CAPTION, at_bottom=True)
 
 
-def _paint_wrapped(frame: Frame, box: Box, text: str, *, at_bottom: bool = False) -> None:
+def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool = False) -> None:
     """Draw a caption if all of it fits."""
     lines = wrap(text, max(1, box.width))
     if len(lines) <= box.height:
@@ -198,7 +198,7 @@ def _tree_legend(
     return entries
 
 
-def _branches(change: MembershipChange) -> list[_Branch]:
+def _gossip_tree_rows(change: MembershipChange) -> list[_GossipTreeRow]:
     """Return the nodes in tree order, each under the node from which it received the change."""
     children: dict[NodeId, list[NodeId]] = {}
     roots: list[NodeId] = []
@@ -216,42 +216,42 @@ def _branches(change: MembershipChange) -> list[_Branch]:
         else:
             roots.append(name)
         seen.add(name)
-    branches: list[_Branch] = []
+    branches: list[_GossipTreeRow] = []
     pending = [(root, "", "") for root in reversed(roots)]
     while pending:
         name, prefix, indent = pending.pop()
-        branches.append(_Branch(name, change.holders[name], prefix))
+        branches.append(_GossipTreeRow(name, change.holders[name], prefix))
         for index, child in enumerate(reversed(children.get(name, []))):
             fork, below = (" ├▶", " │ ") if index else (" └▶", "   ")
             pending.append((child, indent + fork, indent + below))
     return branches
 
 
-def _paint_branch(
-    frame: Frame, scene: Scene, box: Box, branch: _Branch, label: str, start: int
+def _paint_tree_row(
+    frame: Frame, scene: Scene, box: Box, branch: _GossipTreeRow, label: str, start: int
 ) -> None:
     """Draw one node of the gossip tree. If the box is two rows high, the upper row contains only
     the tree's connecting lines.
     """
     delay = branch.belief.since - start
-    if max(0, delay) >= _precision_us(scene):
+    if max(0, delay) >= _poll_interval_us(scene):
         frame.right(box.x + _TIME_WIDTH, box.y, f"+{latency(delay)}", "muted")
     x = box.x + _TIME_WIDTH + 1
     room = box.right - x - text_width(label) - 2
     prefix = branch.prefix[max(0, len(branch.prefix) - room) :]
     if box.height > 1 and prefix:
-        frame.text(x, box.y - 1, spell_for_glyphs(f"{prefix[:-2]}│", scene.glyphs), "gossip")
-    x = frame.text(x, box.y, spell_for_glyphs(prefix, scene.glyphs), "gossip")
+        frame.text(x, box.y - 1, convert_for_glyph_set(f"{prefix[:-2]}│", scene.glyphs), "gossip")
+    x = frame.text(x, box.y, convert_for_glyph_set(prefix, scene.glyphs), "gossip")
     if branch.prefix:
         end = frame.text(x, box.y, f" {label} ", "title", bg="done.bg", bold=True)
     else:
-        end = paint_chip(frame, x, box.y, label, "gossip")
+        end = paint_badge(frame, x, box.y, label, "gossip")
     frame.hit(x, box.y, end - x, 1, Jump("node", branch.name))
     if has_suspect_state(scene.view):
         frame.text(end + 1, box.y, first_fitting(_source(branch), box.right - end - 1), "muted")
 
 
-def _source(branch: _Branch) -> tuple[str, ...]:
+def _source(branch: _GossipTreeRow) -> tuple[str, ...]:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
     via, teller = branch.belief.via, branch.belief.learned_from
     if teller in ("", branch.name):
@@ -262,7 +262,7 @@ def _source(branch: _Branch) -> tuple[str, ...]:
     return f"{channel} from {teller}", channel
 
 
-class SpreadComparison(Struct, frozen=True):
+class GossipSpreadComparison(Struct, frozen=True):
     """How fast a membership change actually spread by gossip, together with the predicted speed."""
 
     observed_us: tuple[int, ...]
@@ -272,11 +272,11 @@ class SpreadComparison(Struct, frozen=True):
     """The time since the first node learned the change."""
 
     @property
-    def all_know(self) -> bool:
+    def has_reached_all_nodes(self) -> bool:
         return len(self.observed_us) == self.spread.nodes
 
     @property
-    def half_us(self) -> int:
+    def time_to_half_us(self) -> int:
         """The time by which half of the nodes had learned of the change, or -1 if fewer than half
         have learned of it.
         """
@@ -284,12 +284,12 @@ class SpreadComparison(Struct, frozen=True):
         return self.observed_us[half] if half < len(self.observed_us) else -1
 
 
-def spread_comparison(scene: Scene) -> SpreadComparison | None:
+def spread_comparison(scene: Scene) -> GossipSpreadComparison | None:
     """Compare the observed spread of the latest membership change with the predicted spread.
 
     Return None if there is no change or the nodes' configuration profile is unknown.
     """
-    news, config = latest_change(scene), profile_of(scene)
+    news, config = latest_change(scene), reported_config(scene)
     if news is None or config is None:
         return None
     start = news.first.since
@@ -300,7 +300,7 @@ def spread_comparison(scene: Scene) -> SpreadComparison | None:
     if spread is None:
         return None
     observed = tuple(belief.since - start for belief in news.holders.values())
-    return SpreadComparison(observed, spread, max(0, scene.now - start))
+    return GossipSpreadComparison(observed, spread, max(0, scene.now - start))
 
 
 def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -317,7 +317,11 @@ def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
         "Gossip spread",
         status=[f"fan-out {spread.fanout} every {latency(spread.period_us)}"],
     )
-    known_until = observed[-1] if comparison.all_know else max(observed[-1], comparison.elapsed_us)
+    known_until = (
+        observed[-1]
+        if comparison.has_reached_all_nodes
+        else max(observed[-1], comparison.elapsed_us)
+    )
     span = max(spread.all_us, known_until)
     x, columns = inner.x + 10, inner.width - 26
     frame.text(x, inner.y, "0", "faint")
@@ -325,18 +329,18 @@ def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
     frame.right(inner.right - 8, inner.y, "half", "muted")
     frame.right(inner.right, inner.y, "all", "muted")
     rows = (
-        ("observed", observed, comparison.half_us, observed[-1] if comparison.all_know else -1, "gossip"),
-        ("predicted", spread.times_us, spread.half_us, spread.all_us, "faint"),
+        ("observed", observed, comparison.time_to_half_us, observed[-1] if comparison.has_reached_all_nodes else -1, "gossip"),
+        ("predicted", spread.times_us, spread.time_to_half_us, spread.all_us, "faint"),
     )  # fmt: skip
     for y, (label, times, half_us, all_us, role) in enumerate(rows, inner.y + 1):
         frame.text(inner.x, y, label, "muted")
-        curve = _curve(times, span, columns, span if all_us >= 0 else known_until)
+        curve = _spread_series(times, span, columns, span if all_us >= 0 else known_until)
         frame.text(x, y, spark(curve, float(spread.nodes), scene.glyphs), role)
         for right, us in ((inner.right - 8, half_us), (inner.right, all_us)):
             frame.right(right, y, latency(us) if us >= 0 else "not yet", "" if us >= 0 else "warn")
 
 
-def _curve(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
+def _spread_series(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
     """Return a chart series that shows how a membership change spread. Each value is the number of
     nodes that knew of the change by the end of one column's time range.
     """

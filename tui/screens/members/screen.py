@@ -17,7 +17,7 @@ from tui.screens.members.gossip_tree import (
     paint_spread_panel,
     spread_comparison,
 )
-from tui.screens.observed.groups import paint_groups, roomy_rows
+from tui.screens.observed.groups import paint_groups, preferred_groups_height
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, paint_matrix_panel
 from tui.status.state.system import engine_info
 
@@ -33,22 +33,22 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     paint_chrome(frame, scene, "matrix")
     box = body_box(width, height)
     if scene.view.observed.groups:
-        _paint_with_groups(frame, scene, box)
+        _paint_cluster_and_groups(frame, scene, box)
     elif width >= _SIDE_BY_SIDE_WIDTH and engine_info(scene.view) is not None:
-        _paint_polled(frame, scene, box)
+        _paint_external_system(frame, scene, box)
     elif width >= _SIDE_BY_SIDE_WIDTH:
         _paint_side_by_side(frame, scene, box)
     else:
-        _paint_stacked(frame, scene, box)
+        _paint_stacked_layout(frame, scene, box)
     return frame
 
 
-def _paint_with_groups(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_cluster_and_groups(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the cluster's membership matrix, and below it a matrix for each group of an external
     system.
     """
     spare = max(box.height // 2, box.height - FIXED_ROWS - len(scene.view.nodes))
-    top, groups = box.split_bottom(min(roomy_rows(scene, box.width), spare))
+    top, groups = box.split_bottom(min(preferred_groups_height(scene, box.width), spare))
     has_history = box.width >= _SIDE_BY_SIDE_WIDTH
     matrix, history = top.split_left(box.width - _SIDE_WIDTH_MIN * has_history)
     paint_matrix_panel(frame, scene, matrix)
@@ -56,7 +56,7 @@ def _paint_with_groups(frame: Frame, scene: Scene, box: Box) -> None:
     paint_groups(frame, scene, groups)
 
 
-def _paint_polled(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_external_system(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the tab for an external system. The order in which the nodes detected a change gets a
     panel only if there was a change.
     """
@@ -77,7 +77,7 @@ def _paint_polled(frame: Frame, scene: Scene, box: Box) -> None:
     paint_disagreements_panel(frame, scene, history)
 
 
-def _paint_stacked(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_stacked_layout(frame: Frame, scene: Scene, box: Box) -> None:
     nodes = len(scene.view.nodes)
     spare = box.height - FIXED_ROWS - nodes
     rows = min(spare, max(_HISTORY_HEIGHT_MIN, box.height // 3))

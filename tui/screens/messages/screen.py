@@ -13,31 +13,37 @@ from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.messages.sequence_panel import paste_with_hits
+from tui.screens.messages.sequence_panel import paste_with_click_targets
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
     StoryLayout,
     copy_slopes,
-    drawable,
+    is_message_drawable,
     lay_out_story,
-    mark_of,
     paint_lanes,
+    step_symbol_style,
     untraced,
 )
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.stories.sequence import has_client
-from tui.status.stories.story import SideMessage, Story, StoryStep, StoryTopic, concurrent_gossip
-from tui.status.stories.story_playback import is_current
-from tui.status.stories.story_selection import displayed_story, keep_stories
+from tui.status.stories.sequence import has_client_request
+from tui.status.stories.story import (
+    ConcurrentGossip,
+    Story,
+    StoryTopic,
+    TraceStep,
+    concurrent_gossip,
+)
+from tui.status.stories.story_playback import reflects_current_state
+from tui.status.stories.story_selection import displayed_trace, keep_stories
 from tui.status.stories.story_text import (
     describe_step,
     hidden_messages_text,
     message_counts_text,
-    summarize_story,
-    title,
+    summarize_trace,
+    trace_title,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, counted, listed
@@ -52,7 +58,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
             scene.story_selection, scene.view, scene.now, scene.followed_key
         ),
     )
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     if scene.view.observed.links:
         story = None
         paint_cluster_panel(frame, scene, paint_traffic_screen(frame, scene, box))
@@ -61,18 +67,18 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     elif story is None:
         paint_traffic_panel(frame, scene, box)
     elif scene.story_selection.true_scale:
-        _paint_true_scale(frame, scene, story, box)
+        _paint_time_scaled_trace(frame, scene, story, box)
     else:
         paint_sequence_screen(frame, scene, story, box)
-    paint_chrome(frame, scene, "flow", "", _headline(scene, story))
+    paint_chrome(frame, scene, "flow", "", _trace_status_line(scene, story))
     return frame
 
 
-def _headline(scene: Scene, story: Story | None) -> StatusLine | None:
+def _trace_status_line(scene: Scene, story: Story | None) -> StatusLine | None:
     """Return a summary of the displayed trace for the status line. None means that the status line
     should show the cluster's health instead.
     """
-    if story is None or not is_current(story, scene.view):
+    if story is None or not reflects_current_state(story, scene.view):
         return None
     # These states can begin without a fault or a membership change, at a time that isn't recorded.
     if cluster_state(scene.view, scene.now) in (
@@ -82,12 +88,14 @@ def _headline(scene: Scene, story: Story | None) -> StatusLine | None:
         "UNAVAILABLE",
     ):
         return None
-    return summarize_story(story)
+    return summarize_trace(story)
 
 
-def _paint_true_scale(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
+def _paint_time_scaled_trace(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
     traces = TraceIndex(scene.view.trace)
-    summary = [] if _headline(scene, story) else [("summary", summarize_story(story).text, "")]
+    summary = (
+        [] if _trace_status_line(scene, story) else [("summary", summarize_trace(story).text, "")]
+    )
     text_rows = len(summary) + _detail_rows(scene, story, box.width) + 2
     box, below = box.split_bottom(text_rows if box.height - text_rows >= 8 else 0)
     content = box.inset(1, 1)
@@ -95,10 +103,10 @@ def _paint_true_scale(frame: Frame, scene: Scene, story: Story, box: Box) -> Non
         return
     picture = lay_out_story(scene, story, (0, 0), (content.width, content.height))
     nearby = concurrent_gossip(traces, story, scene.now) if scene.story_selection.gossip else []
-    gossip = [item for item in nearby if drawable(picture, item)]
+    gossip = [item for item in nearby if is_message_drawable(picture, item)]
     lanes = Frame(content.width, content.height)
     paint_lanes(lanes, scene, story, picture, gossip)
-    paste_with_hits(frame, lanes, content)
+    paste_with_click_targets(frame, lanes, content)
     first, after = picture.shown
     status = counted(len(story.steps), "step")
     if after - first < len(story.steps):
@@ -106,10 +114,10 @@ def _paint_true_scale(frame: Frame, scene: Scene, story: Story, box: Box) -> Non
     paint_panel(
         frame,
         box,
-        "One row per moment" if picture.turned else "True time scale",
-        subtitle=title(story),
+        "One row per moment" if picture.is_rotated else "True time scale",
+        subtitle=trace_title(story),
         status=[status],
-        legend=[[(note, "muted")] for note in _notes(scene, story, picture)],
+        legend=[[(note, "muted")] for note in _diagram_notes(scene, story, picture)],
     )
     details = paint_panel(frame, below, "Details")
     lines = summary + _detail_lines(scene, story, traces, gossip, box.width)
@@ -118,25 +126,25 @@ def _paint_true_scale(frame: Frame, scene: Scene, story: Story, box: Box) -> Non
         frame.text(details.x + 10, y, fit(text, details.width - 10), role)
 
 
-def _notes(scene: Scene, story: Story, picture: StoryLayout) -> list[str]:
+def _diagram_notes(scene: Scene, story: Story, layout: StoryLayout) -> list[str]:
     """Return notes for the diagram that give its start time, the active filter and the nodes that
     are not shown.
     """
     notes = [f"started at {clock(scene, story.began)}"]
     if scene.story_selection.only is not None:
-        notes.append(f"only {scene.story_selection.only.written}")
-    if picture.folded:
-        notes.append(f"no room for {listed(picture.folded)}")
-    participants = story.lanes
+        notes.append(f"only {scene.story_selection.only.display_text}")
+    if layout.folded:
+        notes.append(f"no room for {listed(layout.folded)}")
+    participants = story.participants
     if idle := [name for name in scene.view.nodes if name not in participants]:
         notes.append(f"{listed(idle)} took no part")
     return notes
 
 
-def _paint_no_match(frame: Frame, scene: Scene, box: Box, only: StoryTopic) -> None:
+def _paint_no_match(frame: Frame, scene: Scene, box: Box, topic: StoryTopic) -> None:
     content = paint_panel(frame, box, "Sequence")
     lines = [
-        f"The trace has no story about {only.written}.",
+        f"The trace has no story about {topic.display_text}.",
         "Nodes trace a sample of their operations, and only for a few seconds.",
         *(["Press f to show all stories."] if scene.takes_keys else []),
     ]
@@ -155,7 +163,7 @@ def _detail_rows(scene: Scene, story: Story, width: int) -> int:
 
 
 def _detail_lines(
-    scene: Scene, story: Story, traces: TraceIndex, gossip: list[SideMessage], width: int
+    scene: Scene, story: Story, traces: TraceIndex, gossip: list[ConcurrentGossip], width: int
 ) -> list[LabelledLine]:
     """Return the lines of the Details panel."""
     step = story.step(scene.story_selection.step)
@@ -190,7 +198,7 @@ def _detail_lines(
 def _symbol_legend(scene: Scene, story: Story) -> str:
     """Return the legend for the symbols that appear in the diagram of a trace."""
     glyphs = SETS[scene.glyphs]
-    drawn = {mark_of(scene, step)[0] for step in story.steps}
+    drawn = {step_symbol_style(scene, step)[0] for step in story.steps}
     crosses = ["lost (inferred)"] if any(arrow.lost for arrow in story.arrows) else []
     if story.subject == "accusation" and glyphs.dead in drawn:
         crosses.append("dead")
@@ -210,7 +218,7 @@ def _symbol_legend(scene: Scene, story: Story) -> str:
     return "  ".join(parts)
 
 
-def describe_cause(story: Story, step: StoryStep) -> str:
+def describe_cause(story: Story, step: TraceStep) -> str:
     """Describe the cause of a step, as far as it was reported."""
     causes = [story.step(cause) for cause in step.causes]
     descriptions = [describe_step(cause, story) for cause in causes if cause is not None]
@@ -222,12 +230,12 @@ def describe_cause(story: Story, step: StoryStep) -> str:
         return f"reported by {payload.reporter} in a message that was not traced"
     return (
         "a client request"
-        if step.id == story.root and has_client(story)
+        if step.id == story.root and has_client_request(story)
         else "a timer or an untraced message"
     )
 
 
-def _describe_effects(story: Story, step: StoryStep) -> str:
+def _describe_effects(story: Story, step: TraceStep) -> str:
     effects = [item for item in story.steps if step.id in item.causes]
     if not effects:
         return "none was traced"

@@ -19,13 +19,13 @@ from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame, ink_at, ink_index
-from tui.draw.panel import Box, first_fitting, paint_chip
+from tui.draw.panel import Box, first_fitting, paint_badge
 from tui.scene import Scene
 from tui.status.state.agreement import sides
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
 from tui.status.stories.story_selection import ROW_TARGET
-from tui.view.format import cut_name, short_names
+from tui.view.format import abbreviate_name, abbreviate_names
 
 LANE_GAP_MIN: Final = 8
 LANE_GAP_MAX: Final = 26
@@ -53,7 +53,7 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
     capacity = max(1, (width - 5) // LANE_GAP_MIN + 1)
     ends = Counter(name for row in diagram.rows for name in (row.source, row.target))
     has_client = ends.pop(CLIENT, 0) > 0
-    side_of = _sides(scene, diagram)
+    side_of = _split_side_by_node(scene, diagram)
     wanted = dict.fromkeys([*(name for name, _ in ends.most_common()), *diagram.roles])
     wanted |= dict.fromkeys([CLIENT] if has_client else [])
     nodes = scene.view.nodes
@@ -67,7 +67,7 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
     return tuple(lanes)
 
 
-def _sides(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
+def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
     """Return each node's side of a network split. The side on which the trace starts comes first.
 
     The result is empty if a traced message crossed between the sides, because the trace then
@@ -97,7 +97,7 @@ def _lane(scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[No
     return Lane(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
 
 
-def drawn_rows(diagram: SequenceDiagram, lanes: Sequence[Lane]) -> list[int]:
+def drawable_row_indexes(diagram: SequenceDiagram, lanes: Sequence[Lane]) -> list[int]:
     """Return the indexes of the sequence diagram's rows that can be drawn. A row can be drawn only
     if both its sender and its receiver are shown.
     """
@@ -122,18 +122,18 @@ def paint_diagram(
     """Draw the diagram in `box`, and return the number of rows that were left out."""
     margin = TIME_COLUMNS if style.detailed else 0
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
-    indexes = drawn_rows(diagram, lanes)
+    indexes = drawable_row_indexes(diagram, lanes)
     if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
         return len(diagram.rows)
     with_roles = style.detailed and bool(diagram.roles) and area.height > len(indexes) + 1
-    columns, gap = _columns(area, lanes, wide_edges=style.detailed)
+    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_edges=style.detailed)
     header = area.y + (1 if with_roles else 0)
     if with_roles:
-        _paint_roles(frame, area, diagram, columns, gap)
+        _paint_node_roles(frame, area, diagram, columns, gap)
     _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, columns, gap, style)  # fmt: skip
     if style.detailed:
         frame.right(area.x - 1, header, "ms", "muted")
-    placed = _place_rows(diagram, indexes, area.bottom - header - 1, style.focus)
+    placed = _visible_rows_and_heights(diagram, indexes, area.bottom - header - 1, style.focus)
     y = header + 1
     for index, height in placed:
         row, line = diagram.rows[index], y + height - 1
@@ -144,16 +144,16 @@ def paint_diagram(
             _paint_decision(frame, area, row, columns[row.source], line, dimmed=dimmed)
         if style.detailed:
             offset = row.fact.at - diagram.rows[0].fact.at
-            _paint_time(frame, box, line, offset, selected=index == style.selected)
+            _paint_time_offset(frame, box, line, offset, selected=index == style.selected)
             frame.hit(box.x, y, box.width, height, f"{ROW_TARGET}{index}")
         if index == style.selected:
             top = max(y, line - 1) if row.is_arrow else line
-            highlight(frame, Box(box.x, top, box.width, line - top + 1))
+            highlight_box(frame, Box(box.x, top, box.width, line - top + 1))
         y += height
     return len(diagram.rows) - len(placed)
 
 
-def highlight(frame: Frame, box: Box) -> None:
+def highlight_box(frame: Frame, box: Box) -> None:
     """Highlight a box as selected. Cells that already have a background colour keep it."""
     for inks in frame.inks[max(0, box.y) : box.bottom]:
         for x in range(max(0, box.x), min(box.right, frame.width)):
@@ -161,7 +161,7 @@ def highlight(frame: Frame, box: Box) -> None:
                 inks[x] = ink_index(ink._replace(bg="selected.bg"))
 
 
-def _columns(
+def _lifeline_columns_and_gap(
     area: Box, lanes: Sequence[Lane], *, wide_edges: bool
 ) -> tuple[dict[NodeId, int], int]:
     """Return the column of each lifeline, and the distance between two of them."""
@@ -174,12 +174,12 @@ def _columns(
     return {lane.name: left + place * gap for place, lane in enumerate(lanes)}, gap
 
 
-def _centered(area: Box, column: int, length: int) -> int:
+def _centered_label_x(area: Box, column: int, length: int) -> int:
     """Return the starting column of a label that is centered on `column` and kept inside the area."""
     return max(area.x, min(column - length // 2, area.right - length))
 
 
-def _paint_roles(
+def _paint_node_roles(
     frame: Frame, area: Box, diagram: SequenceDiagram, columns: dict[NodeId, int], gap: int
 ) -> None:
     for name, role in diagram.roles.items():
@@ -189,7 +189,7 @@ def _paint_roles(
         # A label that is pushed in from the edge of the area would touch its neighbour.
         to_edge = min(columns[name] - area.x, area.right - columns[name])
         if label := first_fitting((role, short), min(gap - 1, gap // 2 + to_edge - 1)):
-            frame.text(_centered(area, columns[name], len(label)), area.y, label, "muted")
+            frame.text(_centered_label_x(area, columns[name], len(label)), area.y, label, "muted")
 
 
 def _paint_lifelines(
@@ -201,20 +201,20 @@ def _paint_lifelines(
     style: DiagramStyle,
 ) -> None:
     room = max(2, gap - 4)
-    names = short_names([lane.name for lane in lanes if lane.name], room)
+    names = abbreviate_names([lane.name for lane in lanes if lane.name], room)
     for lane in lanes:
         x = columns[lane.name]
         if lane.state == "client":
             label = " client " if gap > LANE_GAP_MIN + 1 else "client"
         else:
-            label = f" {lane.glyph}{names.get(lane.name) or cut_name(lane.name, room)} "
-        left = _centered(area, x, len(label))
+            label = f" {lane.glyph}{names.get(lane.name) or abbreviate_name(lane.name, room)} "
+        left = _centered_label_x(area, x, len(label))
         match lane.state:
             case "client" | "up":
                 background = "done.bg" if lane.state == "client" else "node.bg"
                 frame.text(left, area.y, label, "title", bg=background, bold=True)
             case "doubtful" | "down":
-                paint_chip(frame, left, area.y, label[1:-1], "bad" if lane.state == "down" else "warn")  # fmt: skip
+                paint_badge(frame, left, area.y, label[1:-1], "bad" if lane.state == "down" else "warn")  # fmt: skip
         if lane.name:
             frame.hit(left, area.y, len(label), 1, lane.name)
         for y in range(area.y + 1, area.bottom):
@@ -226,15 +226,15 @@ def _paint_lifelines(
                 frame.text(x, y, "#" if style.ascii else "╏", "bad", bold=True)
 
 
-def _place_rows(
-    diagram: SequenceDiagram, indexes: list[int], room: int, focus: int
+def _visible_rows_and_heights(
+    diagram: SequenceDiagram, indexes: list[int], room: int, focus_row: int
 ) -> list[tuple[int, int]]:
     """Return the index and the height of each row that is drawn."""
     for arrow_height, chip_height in _ROW_HEIGHTS:
         placed = [(i, arrow_height if diagram.rows[i].is_arrow else chip_height) for i in indexes]
         if sum(height for _, height in placed) <= room:
             return placed
-    last = sum(index <= focus for index in indexes)
+    last = sum(index <= focus_row for index in indexes)
     first = max(0, min(last - room, len(indexes) - room))
     return [(index, 1) for index in indexes[first : first + room]]
 
@@ -280,16 +280,16 @@ def _paint_decision(
     label = first_fitting(row.labels, area.width - 2)
     if not label:
         return
-    x = _centered(area, column, len(label) + 2)
+    x = _centered_label_x(area, column, len(label) + 2)
     if dimmed:
         frame.text(x, y, f" {label} ", "faint")
     elif row.shape == "decision":
-        paint_chip(frame, x, y, label, row.role)
+        paint_badge(frame, x, y, label, row.role)
     else:
         frame.text(x, y, f" {label} ", row.role, bg=_NOTE_BACKGROUNDS.get(row.role, "bar.bg"))
 
 
-def _paint_time(frame: Frame, box: Box, y: int, offset_us: int, *, selected: bool) -> None:
+def _paint_time_offset(frame: Frame, box: Box, y: int, offset_us: int, *, selected: bool) -> None:
     text = f"{offset_us / 1000:.{1 if abs(offset_us) < 99_950 else 0}f}"
     frame.right(box.x + TIME_COLUMNS - 1, y, text, "title" if selected else "muted", bold=selected)
     if selected:

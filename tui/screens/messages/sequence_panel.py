@@ -9,14 +9,18 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
-from tui.screens.panels.followed import playing_rows
-from tui.status.stories.sequence import SequenceDiagram, operation_labels, sequence_of
+from tui.screens.panels.followed import trace_replay_progress
+from tui.status.stories.sequence import (
+    SequenceDiagram,
+    operation_label_variants,
+    sequence_diagram_of,
+)
 from tui.status.stories.story import Story, operation_kind, operation_result
-from tui.status.stories.story_text import title
+from tui.status.stories.story_text import trace_title
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
-from tui.view.memo import Memo
-from tui.view.message_rates import MessageFamily, rates
+from tui.view.memo import IdentityCache
+from tui.view.message_rates import MessageFamily, message_rates_by_family
 from tui.view.model import ClusterView
 
 _FOOTER_MIN_HEIGHT: Final = 12
@@ -27,39 +31,39 @@ _RATE_LABELS: Final[dict[MessageFamily, tuple[str, str]]] = {
     "gossip": ("gossip", "gossip"),
     "repair": ("repair", "muted"),
 }
-_PANELS: Final = Memo[Frame](8)
-_RATES: Final = Memo[list[StyledText]](4)
+_PANELS: Final = IdentityCache[Frame](8)
+_RATES: Final = IdentityCache[list[StyledText]](4)
 
 
 def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the trace that is being replayed, or each node's traffic if nothing has been traced."""
     if box.width < 4 or box.height < 2:
         return
-    story, played = playing_rows(scene)
-    diagram = sequence_of(story, scene.view) if story is not None else None
+    story, played = trace_replay_progress(scene)
+    diagram = sequence_diagram_of(story, scene.view) if story is not None else None
     # A sampled cluster traces too few messages for a background exchange to be complete.
     incomplete = story is not None and story.subject == "exchange" and scene.view.sample is not None
     if story is None or diagram is None or not diagram.rows or incomplete:
         paint_traffic_panel(frame, scene, box)
         return
     lanes = choose_lanes(scene, diagram, box.width - 4)
-    idle = idle_nodes(scene.view, diagram, lanes)
+    idle = count_idle_nodes(scene.view, diagram, lanes)
     key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
     panel = _PANELS.get(
         diagram, key, lambda: _render(scene, story, diagram, lanes, played, idle, box)
     )
-    paste_with_hits(frame, panel, box)
-    _paint_rates(frame, scene.view, box)
+    paste_with_click_targets(frame, panel, box)
+    _paint_message_rates(frame, scene.view, box)
 
 
-def paste_with_hits(frame: Frame, picture: Frame, box: Box) -> None:
+def paste_with_click_targets(frame: Frame, picture: Frame, box: Box) -> None:
     """Copy a picture and its click targets to the top left corner of `box`."""
     frame.paste(picture, box.x, box.y)
     for hit in picture.hits:
         frame.hit(box.x + hit.x, box.y + hit.y, hit.width, hit.height, hit.target)
 
 
-def idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
+def count_idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
     """Return the number of nodes that are not in the sequence diagram and took no part in the
     trace.
     """
@@ -79,7 +83,7 @@ def _render(
 ) -> Frame:
     panel = Frame(box.width, box.height)
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
-    subtitle, status = _headings(scene, story, box.width)
+    subtitle, status = _subtitle_and_status(scene, story, box.width)
     legend = (
         [[(f"{counted(idle_count, 'other node')} took no part", "muted")]] if idle_count else []
     )
@@ -106,26 +110,26 @@ def _render(
     return panel
 
 
-def _headings(scene: Scene, story: Story, width: int) -> tuple[str, str]:
+def _subtitle_and_status(scene: Scene, story: Story, width: int) -> tuple[str, str]:
     """Return the panel's subtitle and status. The status is shortened to leave room for the slow
     motion label.
     """
     if story.subject == "operation":
         kind, result = operation_kind(story), operation_result(story)
         took = f" {latency(result.took_us)}" if result is not None else ""
-        statuses = [label + took for label in operation_labels(kind, story.key)]
+        statuses = [label + took for label in operation_label_variants(kind, story.key)]
         owner = "your" if story.key == scene.followed_key else "one"
         subject = f"{owner} {'read' if kind == 'get' else 'write'}"
     else:
-        statuses, subject = [title(story), title(story).split()[0]], "replay"
+        statuses, subject = [trace_title(story), trace_title(story).split()[0]], "replay"
     subtitles = (f"{subject}, slowed down", "slowed down", "slowed") if scene.motion else (subject, "")  # fmt: skip
     room = width - len("╭ 4 Messages ") - len("  ─╮") - 3
     subtitle = first_fitting(subtitles, room - len(statuses[-1])) or subtitles[-1]
     return subtitle, first_fitting(statuses, room - len(subtitle))
 
 
-def _paint_rates(frame: Frame, view: ClusterView, box: Box) -> None:
-    entries = _RATES.get(view.nodes, None, lambda: _rate_entries(view))
+def _paint_message_rates(frame: Frame, view: ClusterView, box: Box) -> None:
+    entries = _RATES.get(view.nodes, None, lambda: _message_rate_labels(view))
     if not entries or box.height < 4:
         return
     if box.height >= _FOOTER_MIN_HEIGHT:
@@ -138,8 +142,8 @@ def _paint_rates(frame: Frame, view: ClusterView, box: Box) -> None:
         x = frame.runs(x, y, entry)
 
 
-def _rate_entries(view: ClusterView) -> list[StyledText]:
-    per_second = {rate.family: rate.per_second for rate in rates(view)}
+def _message_rate_labels(view: ClusterView) -> list[StyledText]:
+    per_second = {rate.family: rate.per_second for rate in message_rates_by_family(view)}
     if not any(per_second.values()):
         return []
     heading = " per second " if view.sample is None else " per second, sampled nodes "

@@ -13,18 +13,18 @@ from tui.screens.messages.sequence_diagram import (
     TIME_COLUMNS,
     DiagramStyle,
     choose_lanes,
-    highlight,
+    highlight_box,
     paint_diagram,
 )
-from tui.screens.messages.sequence_panel import idle_nodes
+from tui.screens.messages.sequence_panel import count_idle_nodes
 from tui.screens.panels.cluster_picture import paint_ring_panel
 from tui.screens.panels.wrapping import wrap
-from tui.status.stories.sequence import SequenceDiagram, sequence_of
+from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import Story
 from tui.status.stories.story_list import YOURS, StoryEntry, entry_id, story_entries
-from tui.status.stories.story_playback import in_split
-from tui.status.stories.story_selection import STORY_TARGET, selected_row
-from tui.status.stories.story_text import summary_sentences, title
+from tui.status.stories.story_playback import is_caused_by_split
+from tui.status.stories.story_selection import STORY_TARGET, selected_row_index
+from tui.status.stories.story_text import summary_sentences, trace_title
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import counted
 
@@ -36,8 +36,8 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 
 def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
-    diagram = sequence_of(story, scene.view)
-    selected = selected_row(diagram, scene.story_selection)
+    diagram = sequence_diagram_of(story, scene.view)
+    selected = selected_row_index(diagram, scene.story_selection)
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
     entries = story_entries(
         TraceIndex(scene.view.trace), scene.story_selection.kept, scene.now, story
@@ -47,7 +47,7 @@ def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) ->
     has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
     if has_list:
         left, box = box.split_left(LIST_COLUMNS)
-        _paint_list(frame, scene, left, entries, current)
+        _paint_trace_list(frame, scene, left, entries, current)
     if has_picture:
         box, right = box.split_left(box.width * 3 // 5)
         look = replace(scene.story_selection, pictured=story)
@@ -63,12 +63,12 @@ def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) ->
     _paint_explanation(frame, scene, below, story, diagram, selected)
 
 
-def _legend(scene: Scene) -> tuple[tuple[str, str], ...]:
+def _arrow_legend(scene: Scene) -> tuple[tuple[str, str], ...]:
     reply = "...▶" if scene.glyphs == "ascii" else "╌╌╌▶"
     return ("───▶", "request"), (reply, "reply"), ("───✕", "never arrived")
 
 
-def _paint_list(
+def _paint_trace_list(
     frame: Frame, scene: Scene, box: Box, entries: list[StoryEntry], current: str
 ) -> None:
     content = paint_panel(frame, box, "Stories", status=["←→"], status_role="accent")
@@ -90,7 +90,7 @@ def _paint_list(
             if y < content.bottom:
                 _paint_entry(frame, content._replace(y=y, height=1), entry, entry.id == current)
             y += 1
-    legend = _legend(scene)
+    legend = _arrow_legend(scene)
     if y + len(legend) < content.bottom:
         for row, (arrow, meaning) in enumerate(legend, start=content.bottom - len(legend)):
             frame.text(content.x, row, f"{arrow} {meaning}", "muted")
@@ -106,13 +106,13 @@ def _paint_entry(frame: Frame, line: Box, entry: StoryEntry, selected: bool) -> 
     frame.hit(*row, f"{STORY_TARGET}{entry.id}")
     if selected:
         frame.text(line.right - 1, line.y, "▸", "title", bold=True)
-        highlight(frame, row)
+        highlight_box(frame, row)
 
 
 def _paint_sequence(
     frame: Frame, scene: Scene, box: Box, story: Story, selected: int | None, position: str
 ) -> None:
-    diagram = sequence_of(story, scene.view)
+    diagram = sequence_diagram_of(story, scene.view)
     count = len(diagram.rows)
     status = counted(count, "step") if selected is None else f"step {selected + 1} of {count}"
     content = box.inset(1, 1)
@@ -123,15 +123,15 @@ def _paint_sequence(
     if omitted:
         notes.append(f"{counted(omitted, 'step')} not in view")
     if scene.story_selection.only is not None:
-        notes.append(f"only {scene.story_selection.only.written}")
-    if idle := idle_nodes(scene.view, diagram, lanes):
+        notes.append(f"only {scene.story_selection.only.display_text}")
+    if idle := count_idle_nodes(scene.view, diagram, lanes):
         notes.append(f"{counted(idle, 'other node')} took no part")
     legend: list[StyledText] = [[(note, "muted")] for note in notes]
     statuses = [f"{position}, {status}", status] if position else [status]
     name = (
         f"{story.about} across the split"
-        if in_split(story, scene.story_selection.kept)
-        else title(story)
+        if is_caused_by_split(story, scene.story_selection.kept)
+        else trace_title(story)
     )
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)
@@ -153,11 +153,11 @@ def _paint_explanation(
     border = "border" if selected is None else "accent"
     offer = ["↓ explains each step"] if selected is None and scene.takes_keys else []
     content = paint_panel(frame, box, heading, status=offer, status_role="accent", border=border)
-    for y, line in enumerate(_whole_sentences(sentences, content), start=content.y):
+    for y, line in enumerate(_wrap_fitting_sentences(sentences, content), start=content.y):
         frame.text(content.x, y, line)
 
 
-def _whole_sentences(sentences: list[str], box: Box) -> list[str]:
+def _wrap_fitting_sentences(sentences: list[str], box: Box) -> list[str]:
     """Wrap as many of the first sentences as fit, and at least one."""
     if box.width < 10 or box.height < 1:
         return []

@@ -11,7 +11,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.status.state.agreement import is_live
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import counted, cut_name, latency, short_names, short_number, size
+from tui.view.format import abbreviate_name, abbreviate_names, counted, latency, short_number, size
 from tui.view.model import NodeView, Sample
 
 _NAME_COLUMNS_MAX: Final = 18
@@ -23,7 +23,7 @@ def _rate(node: NodeView, count: Callable[[Sample], int], form: Callable[[float]
     return form(total * 1_000_000 / interval) if total and interval else ""
 
 
-def _peers(node: NodeView) -> str:
+def _format_alive_peers(node: NodeView) -> str:
     alive = sum(belief.state is MemberState.ALIVE for belief in node.opinions.values())
     return f"{alive} of {len(node.opinions)}" if node.opinions else ""
 
@@ -36,7 +36,7 @@ _COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
     "slowest ping": lambda node: (
         latency(max(node.round_trips.values())) if node.round_trips else ""
     ),
-    "peers alive": _peers,
+    "peers alive": _format_alive_peers,
 }
 
 
@@ -59,15 +59,15 @@ def paint_traffic_panel(frame: Frame, scene: Scene, box: Box) -> None:
         rest = counted(len(nodes) - content.height + 2, "more node")
         frame.text(content.x, content.bottom - 1, rest, "muted")
         nodes = nodes[: content.height - 2]
-    _paint_table(frame, content, nodes)
+    _paint_traffic_table(frame, content, nodes)
 
 
-def _paint_table(frame: Frame, box: Box, nodes: list[NodeView]) -> None:
+def _paint_traffic_table(frame: Frame, box: Box, nodes: list[NodeView]) -> None:
     if not nodes:
         return
     room = min(_NAME_COLUMNS_MAX, box.width // 3)
-    short = short_names([node.name for node in nodes], room)
-    names = [short.get(node.name) or cut_name(node.name, room) for node in nodes]
+    short = abbreviate_names([node.name for node in nodes], room)
+    names = [short.get(node.name) or abbreviate_name(node.name, room) for node in nodes]
     frame.text(box.x, box.y, "node", "muted")
     for y, (node, name) in enumerate(zip(nodes, names, strict=True), start=box.y + 1):
         frame.text(box.x, y, name, "title", bold=True)

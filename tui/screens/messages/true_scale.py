@@ -36,13 +36,13 @@ from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import FAMILY_ROLES
-from tui.status.stories.story import SideMessage, Story, StoryStep
+from tui.status.stories.story import ConcurrentGossip, Story, TraceStep
 from tui.status.stories.story_selection import visible_step_range
 from tui.status.stories.story_text import (
     step_label,
 )
 from tui.view.format import latency
-from tui.view.message_rates import family_of
+from tui.view.message_rates import message_family_of
 
 AT_ONCE_US: Final = 50
 SPREAD: Final = 7
@@ -59,7 +59,7 @@ class StoryLayout(Struct, frozen=True):
     rows: dict[NodeId, int]
     """The row of each lane, or its column in the rotated diagram."""
     folded: tuple[NodeId, ...]
-    steps: tuple[StoryStep, ...]
+    steps: tuple[TraceStep, ...]
     """The steps that are drawn."""
     shown: tuple[int, int]
     """The range of those steps in the story."""
@@ -68,13 +68,13 @@ class StoryLayout(Struct, frozen=True):
     """The rows of lanes and slopes, both included."""
 
     @property
-    def turned(self) -> bool:
+    def is_rotated(self) -> bool:
         """Whether the diagram is rotated, so that the lanes are vertical."""
         return isinstance(self.axis, StepAxis)
 
-    def cell(self, along: int, across: int) -> tuple[int, int]:
+    def to_screen_xy(self, time_pos: int, lane_pos: int) -> tuple[int, int]:
         """Convert a position along the time axis and across the lanes to (x, y)."""
-        return (across, along) if self.turned else (along, across)
+        return (lane_pos, time_pos) if self.is_rotated else (time_pos, lane_pos)
 
 
 def moment_of(fact: Fact) -> int:
@@ -84,7 +84,7 @@ def moment_of(fact: Fact) -> int:
     return fact.hlc // AT_ONCE_US * AT_ONCE_US
 
 
-def moment(step: StoryStep) -> int:
+def rounded_step_time(step: TraceStep) -> int:
     return moment_of(step.fact)
 
 
@@ -98,14 +98,14 @@ def lay_out_story(
         return _lay_out_rotated(scene, story, origin, size)
     (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
-    participants = _participants(scene, story)
-    drawn = _busiest(story, participants, max(1, (rows + 1) // 2))
+    participants = _participating_nodes(scene, story)
+    drawn = _busiest_nodes(story, participants, max(1, (rows + 1) // 2))
     gap = max(1, min(SPREAD, (rows - 1) // (len(drawn) - 1))) if len(drawn) > 1 else 1
     wide = width >= 100
     end = max(x + 12, x + width - (20 if wide else 12))
     first, after = visible_step_range(story, scene.story_selection)
     steps = story.steps[first:after]
-    times = [moment(step) for step in steps]
+    times = [rounded_step_time(step) for step in steps]
     axis = cut_time_axis(times, x + 8, end, 12 if wide else 8, 14 if wide else 9)
     lanes = {name: y + 1 + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
@@ -121,14 +121,14 @@ def _lay_out_rotated(
     """
     (x, y), (width, height) = origin, size
     rows = max(1, height - 1)
-    participants = _participants(scene, story)
+    participants = _participating_nodes(scene, story)
     room = max(1, width - TIMES - 2)
-    drawn = _busiest(story, participants, max(1, room // LANE_LEAST))
+    drawn = _busiest_nodes(story, participants, max(1, room // LANE_LEAST))
     gap = min(LANE_MOST, room // len(drawn))
     first, after = visible_step_range(story, scene.story_selection)
-    while after - first > 1 and len(_picture_moments(story, first, after)) > rows:
+    while after - first > 1 and len(_distinct_step_times(story, first, after)) > rows:
         first, after = visible_step_range(story, scene.story_selection, after - first - 1)
-    times = _picture_moments(story, first, after)
+    times = _distinct_step_times(story, first, after)
     item = max(1, min(3, (rows - 1) // max(1, len(times) - 1)))
     axis = StepAxis(times, y + 1, item)
     lanes = {name: x + TIMES + origin * gap for origin, name in enumerate(drawn)}
@@ -138,16 +138,16 @@ def _lay_out_rotated(
     )  # fmt: skip
 
 
-def _picture_moments(story: Story, first: int, after: int) -> tuple[int, ...]:
-    return tuple(sorted({moment(step) for step in story.steps[first:after]}))
+def _distinct_step_times(story: Story, start_index: int, end_index: int) -> tuple[int, ...]:
+    return tuple(sorted({rounded_step_time(step) for step in story.steps[start_index:end_index]}))
 
 
-def _participants(scene: Scene, story: Story) -> list[NodeId]:
-    participants = [name for name in scene.view.nodes if name in story.lanes]
-    return participants + [name for name in story.lanes if name not in participants]
+def _participating_nodes(scene: Scene, story: Story) -> list[NodeId]:
+    participants = [name for name in scene.view.nodes if name in story.participants]
+    return participants + [name for name in story.participants if name not in participants]
 
 
-def _busiest(story: Story, names: list[NodeId], limit: int) -> list[NodeId]:
+def _busiest_nodes(story: Story, names: list[NodeId], limit: int) -> list[NodeId]:
     """Return the `limit` nodes with the most steps, in the order of `names`."""
     if len(names) <= limit:
         return names
@@ -169,7 +169,7 @@ def paint_lanes(
     scene: Scene,
     story: Story,
     layout: StoryLayout,
-    gossip: list[SideMessage],
+    gossip: list[ConcurrentGossip],
 ) -> None:
     """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
     that are unrelated to the selected step are dimmed.
@@ -178,26 +178,26 @@ def paint_lanes(
     highlighted = story.path(chosen) if chosen is not None and story.step(chosen) else None
     for name in layout.rows:
         spoke = any(step.fact.node == name for step in story.steps)
-        _lane(frame, scene, layout, name, took_part=spoke)
-    crosses = _slopes(frame, scene, story, layout, highlighted, gossip)
+        _paint_lane(frame, scene, layout, name, took_part=spoke)
+    crosses = _paint_message_lines(frame, scene, story, layout, highlighted, gossip)
     if isinstance(layout.axis, CutTimeAxis):
-        _cut_marks(frame, scene, layout, layout.axis)
-        _times(frame, layout, layout.axis)
+        _paint_axis_breaks(frame, scene, layout, layout.axis)
+        _paint_axis_times(frame, layout, layout.axis)
     else:
-        _moments(frame, layout.axis)
-    _marks(frame, scene, story, layout, highlighted)
+        _paint_row_times(frame, layout.axis)
+    _paint_step_symbols(frame, scene, story, layout, highlighted)
     for x, y, role in crosses:
         frame.text(x, y, SETS[scene.glyphs].no, role, bold=True)
 
 
-def _moments(frame: Frame, axis: StepAxis) -> None:
+def _paint_row_times(frame: Frame, axis: StepAxis) -> None:
     """Label each row with the time since the start of the trace."""
     for at in axis.times:
         text = "0" if at == axis.began else f"+{latency(at - axis.began)}"
         frame.right(TIMES - 2, axis.column(at), text, "muted")
 
 
-def _times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> None:
+def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> None:
     """Label each segment of the time axis with its start time, and each omitted idle period with
     its duration.
     """
@@ -219,11 +219,11 @@ def _times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> None:
         frame.right(last.right, y, text, "muted")
 
 
-def _name_role(scene: Scene, name: NodeId) -> str:
+def _node_name_colour(scene: Scene, name: NodeId) -> str:
     return "selection" if name == scene.selected else "title"
 
 
-def _lane(
+def _paint_lane(
     frame: Frame, scene: Scene, layout: StoryLayout, name: NodeId, *, took_part: bool
 ) -> None:
     """Draw the line that represents one node in the trace diagram. A node that took part in the
@@ -233,9 +233,9 @@ def _lane(
     state = node_state(scene.view, name, scene.now) if known else None
     glyphs = SETS[scene.glyphs]
     away = state is not None and state.word in ("dead", "removed", "gone", "left")
-    if layout.turned:
+    if layout.is_rotated:
         x = layout.rows[name]
-        end = frame.text(x, layout.top - 1, fit(name, LANE_LEAST - 4), _name_role(scene, name),
+        end = frame.text(x, layout.top - 1, fit(name, LANE_LEAST - 4), _node_name_colour(scene, name),
                          bold=True)  # fmt: skip
         if state is not None and not state.healthy:
             frame.text(end + 1, layout.top - 1, state.glyph(scene.glyphs), state.role, bold=True)
@@ -245,7 +245,7 @@ def _lane(
         frame.hit(x, layout.top - 1, LANE_LEAST - 2, 1, name)
         return
     y = layout.rows[name]
-    frame.text(1, y, fit(name, 4), _name_role(scene, name), bold=True)
+    frame.text(1, y, fit(name, 4), _node_name_colour(scene, name), bold=True)
     if state is not None and not state.healthy:
         frame.text(6, y, state.glyph(scene.glyphs), state.role, bold=True)
     line = f"{glyphs.cut} " if away else glyphs.line
@@ -255,7 +255,7 @@ def _lane(
     frame.hit(0, y, 7, 1, name)
 
 
-def _cut_marks(frame: Frame, scene: Scene, layout: StoryLayout, axis: CutTimeAxis) -> None:
+def _paint_axis_breaks(frame: Frame, scene: Scene, layout: StoryLayout, axis: CutTimeAxis) -> None:
     """Draw a dotted line across the lanes wherever an idle period is omitted from the time axis."""
     mark = "┆" if scene.glyphs != "ascii" else ":"
     top, bottom = layout.top, layout.bottom
@@ -271,7 +271,7 @@ Crosses = list[tuple[int, int, str]]
 """The column, row and role of the cross of each lost message."""
 
 
-class MessageSlope(Struct, frozen=True):
+class MessageLine(Struct, frozen=True):
     """A message between two lanes, with its times as they are drawn."""
 
     source: NodeId
@@ -281,45 +281,49 @@ class MessageSlope(Struct, frozen=True):
     lost: bool
 
 
-def _slopes(
+def _paint_message_lines(
     frame: Frame,
     scene: Scene,
     story: Story,
     layout: StoryLayout,
     highlighted: frozenset[FactId] | None,
-    gossip: list[SideMessage],
+    gossip: list[ConcurrentGossip],
 ) -> Crosses:
     """Draw the messages, and return the positions of the crosses for lost messages."""
     dots = DotRaster(frame.width, layout.bottom - layout.top + 1)
     crosses: Crosses = []
-    median_length = _median_slope(story, layout)
+    median_length = _median_line_length(story, layout)
     for item in gossip:
-        slope = MessageSlope(item.sent.node, item.to, moment_of(item.sent),
+        slope = MessageLine(item.sent.node, item.to, moment_of(item.sent),
                   None if item.received is None else moment_of(item.received), item.lost)  # fmt: skip
-        crosses += _slope(dots, layout, slope, median_length, ("faint", "faint", 0, 2.0))
+        crosses += _paint_message_line(
+            dots, layout, slope, median_length, ("faint", "faint", 0, 2.0)
+        )
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is None:
             continue
-        received = None if arrival is None else moment(arrival)
-        slope = MessageSlope(sent.fact.node, arrow.to, moment(sent), received, arrow.lost)
+        received = None if arrival is None else rounded_step_time(arrival)
+        slope = MessageLine(sent.fact.node, arrow.to, rounded_step_time(sent), received, arrow.lost)
         is_highlighted = highlighted is None or arrow.sent in highlighted
-        role = "bad" if arrow.lost else FAMILY_ROLES[family_of(arrow.kind)]
+        role = "bad" if arrow.lost else FAMILY_ROLES[message_family_of(arrow.kind)]
         rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
         pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
-        crosses += _slope(dots, layout, slope, median_length, pen)
+        crosses += _paint_message_line(dots, layout, slope, median_length, pen)
     for slope in (*untraced(story), *copy_slopes(story)):
-        crosses += _slope(dots, layout, slope, median_length, ("muted", "faint", 0, 3.0))
+        crosses += _paint_message_line(
+            dots, layout, slope, median_length, ("muted", "faint", 0, 3.0)
+        )
     dots.onto(frame, 0, layout.top, scene.glyphs)
     return [cross for cross in crosses if 0 <= cross[0] < frame.width]
 
 
-def untraced(story: Story) -> list[MessageSlope]:
+def untraced(story: Story) -> list[MessageLine]:
     """Return lines to draw for messages that were not traced. Such a message is inferred when a
     node learned of a membership change from another node.
     """
     arrived = {arrow.received for arrow in story.arrows}
-    slopes: list[MessageSlope] = []
+    slopes: list[MessageLine] = []
     for place, step in enumerate(story.steps):
         change = step.fact.payload
         if not isinstance(change, MemberChanged) or change.reporter in (step.fact.node, ""):
@@ -330,24 +334,24 @@ def untraced(story: Story) -> list[MessageSlope]:
             item for item in story.steps[:place]
             if item.fact.node == change.reporter and isinstance(item.fact.payload, MemberChanged)
         ]  # fmt: skip
-        at = moment(step)
-        since = min(at, moment(known[-1])) if known else at
-        slopes.append(MessageSlope(change.reporter, step.fact.node, since, at, lost=False))
+        at = rounded_step_time(step)
+        since = min(at, rounded_step_time(known[-1])) if known else at
+        slopes.append(MessageLine(change.reporter, step.fact.node, since, at, lost=False))
     return slopes
 
 
-def copy_slopes(story: Story) -> list[MessageSlope]:
+def copy_slopes(story: Story) -> list[MessageLine]:
     """Return lines to draw for replication messages that were not traced, one per replica. Each
     line spans the whole duration of the write.
     """
-    begun = moment(story.steps[0])
+    begun = rounded_step_time(story.steps[0])
     return [
-        MessageSlope(step.fact.node, name, begun, moment(step), lost=False)
-        for step, name in story.unseen_copies
+        MessageLine(step.fact.node, name, begun, rounded_step_time(step), lost=False)
+        for step, name in story.untraced_replicas
     ]
 
 
-def drawable(layout: StoryLayout, message: SideMessage) -> bool:
+def is_message_drawable(layout: StoryLayout, message: ConcurrentGossip) -> bool:
     """Return whether a background message, such as gossip, can be drawn in the trace diagram. Both
     of its nodes must be shown, and the time axis must cover its times.
     """
@@ -356,10 +360,10 @@ def drawable(layout: StoryLayout, message: SideMessage) -> bool:
     return lanes and all(layout.axis.covers(moment_of(end)) for end in ends)
 
 
-def _slope(
+def _paint_message_line(
     dots: DotRaster,
     layout: StoryLayout,
-    slope: MessageSlope,
+    slope: MessageLine,
     median_length: int,
     style: tuple[str, str, int, float],
 ) -> Crosses:
@@ -369,7 +373,7 @@ def _slope(
     if slope.source not in layout.rows or slope.to not in layout.rows:
         return []
     role, crossed, rank, every = style
-    span = _within(layout, slope)
+    span = _visible_fraction_range(layout, slope)
     if span is None:
         return []
     here, there = layout.rows[slope.source], layout.rows[slope.to]
@@ -377,7 +381,7 @@ def _slope(
     along1 = (
         along0 + median_length if slope.received is None else layout.axis.column(slope.received)
     )
-    if layout.turned:
+    if layout.is_rotated:
         along1 = min(along1, layout.bottom)
     ends = (along0, here), (along1, there)
     if slope.received is not None and span != (0.0, 1.0):
@@ -385,7 +389,7 @@ def _slope(
                      for along, part in zip((along0, along1), span, strict=True))  # fmt: skip
     start, end = (_cell_centre(layout, *item) for item in ends)
     if slope.received is None:
-        start, end = start, _lost_message_end(start, end, rotated=layout.turned)
+        start, end = start, _lost_message_end(start, end, rotated=layout.is_rotated)
         every = max(3.0, every)
     dots.line(start, end, ink_index(Ink(role)), rank=rank, spacing=every)
     if not slope.lost:
@@ -394,11 +398,11 @@ def _slope(
     return [(min(x, dots.width - 2), y, crossed)]
 
 
-def _within(layout: StoryLayout, slope: MessageSlope) -> tuple[float, float] | None:
+def _visible_fraction_range(layout: StoryLayout, slope: MessageLine) -> tuple[float, float] | None:
     """Return the visible part of a message's path as fractions from 0 to 1, or None if none is
     visible.
     """
-    since, until = moment(layout.steps[0]), moment(layout.steps[-1])
+    since, until = rounded_step_time(layout.steps[0]), rounded_step_time(layout.steps[-1])
     received = slope.sent if slope.received is None else slope.received
     if max(slope.sent, received) < since or min(slope.sent, received) > until:
         return None
@@ -408,13 +412,13 @@ def _within(layout: StoryLayout, slope: MessageSlope) -> tuple[float, float] | N
     return max(0.0, (since - slope.sent) / took), min(1.0, (until - slope.sent) / took)
 
 
-def _cell_centre(layout: StoryLayout, along: float, across: float) -> tuple[float, float]:
+def _cell_centre(layout: StoryLayout, time_pos: float, lane_pos: float) -> tuple[float, float]:
     """Return the centre of a cell, in dots."""
-    x, y = (across, along) if layout.turned else (along, across)
+    x, y = (lane_pos, time_pos) if layout.is_rotated else (time_pos, lane_pos)
     return x * DOTS_X + 1.0, (y - layout.top) * DOTS_Y + 1.5
 
 
-def _median_slope(story: Story, layout: StoryLayout) -> int:
+def _median_line_length(story: Story, layout: StoryLayout) -> int:
     """Return the median length of the message lines in a trace. Lost messages are drawn with this
     length.
     """
@@ -422,10 +426,12 @@ def _median_slope(story: Story, layout: StoryLayout) -> int:
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is not None and arrival is not None:
-            span = layout.axis.column(moment(arrival)) - layout.axis.column(moment(sent))
+            span = layout.axis.column(rounded_step_time(arrival)) - layout.axis.column(
+                rounded_step_time(sent)
+            )
             lengths.append(span)
     lengths.sort()
-    least, most = (1, 3) if layout.turned else (3, 24)
+    least, most = (1, 3) if layout.is_rotated else (3, 24)
     return max(least, min(most, lengths[len(lengths) // 2])) if lengths else most // 2
 
 
@@ -441,7 +447,7 @@ def _lost_message_end(
     return x0 + (x1 - x0) * far, y0 + (y1 - y0) * far
 
 
-def mark_of(scene: Scene, step: StoryStep) -> tuple[str, str, int]:
+def step_symbol_style(scene: Scene, step: TraceStep) -> tuple[str, str, int]:
     """Return a step's symbol, its colour role, and its priority among the steps in the same cell."""
     glyphs = SETS[scene.glyphs]
     match step.fact.payload:
@@ -470,7 +476,7 @@ def mark_of(scene: Scene, step: StoryStep) -> tuple[str, str, int]:
             return glyphs.left, "muted", 3
 
 
-def _marks(
+def _paint_step_symbols(
     frame: Frame,
     scene: Scene,
     story: Story,
@@ -481,40 +487,40 @@ def _marks(
     most important step is drawn.
     """
     chosen = scene.story_selection.step
-    cells: dict[tuple[int, int], list[StoryStep]] = {}
+    cells: dict[tuple[int, int], list[TraceStep]] = {}
     for step in layout.steps:
         across = layout.rows.get(step.fact.node)
         if across is not None:
-            x, y = layout.cell(layout.axis.column(moment(step)), across)
+            x, y = layout.to_screen_xy(layout.axis.column(rounded_step_time(step)), across)
             cells.setdefault((y, x), []).append(step)
     for (y, x), steps in cells.items():
-        best = max(steps, key=lambda step: mark_of(scene, step)[2])
-        glyph, role, _ = mark_of(scene, best)
+        best = max(steps, key=lambda step: step_symbol_style(scene, step)[2])
+        glyph, role, _ = step_symbol_style(scene, best)
         bright = highlighted is None or any(step.id in highlighted for step in steps)
         here = any(step.id == chosen for step in steps)
         frame.text(x, y, glyph, "selection" if here else role if bright else "faint",
                    bg="selected.bg" if here else "", bold=bright)  # fmt: skip
     for (y, x), steps in sorted(cells.items()):
-        end = min([*_lane_edges(layout, x), *(other for row, other in cells if row == y and other > x),
+        end = min([*_label_stop_columns(layout, x), *(other for row, other in cells if row == y and other > x),
                    frame.width - 1])  # fmt: skip
-        ranked = sorted(steps, key=lambda step: -mark_of(scene, step)[2])
+        ranked = sorted(steps, key=lambda step: -step_symbol_style(scene, step)[2])
         labelled = next((step.fact for step in ranked if step_label(step.fact)), None)
         bright = highlighted is None or any(step.id in highlighted for step in steps)
         if labelled is not None and (label := _fitting_label(labelled, story.about, end - x - 3)):
             frame.text(x + 1, y, f" {label} ", "" if bright else "faint")
 
 
-def _fitting_label(fact: Fact, subject: NodeId, room: int) -> str:
-    """Return the longest form of a step's label that fits in `room` columns."""
+def _fitting_label(fact: Fact, subject: NodeId, width: int) -> str:
+    """Return the longest form of a step's label that fits in `width` columns."""
     full_label = step_label(fact)
     kind = fact.payload.kind if isinstance(fact.payload, MessageReceived) else ""
     for label in (full_label, step_label(fact, subject), _SHORTER.get(kind, full_label)):
-        if len(label) <= room:
+        if len(label) <= width:
             return label
-    return fit(full_label, room) if room >= WORD_LEAST else ""
+    return fit(full_label, width) if width >= WORD_LEAST else ""
 
 
-def _lane_edges(layout: StoryLayout, x: int) -> list[int]:
+def _label_stop_columns(layout: StoryLayout, x: int) -> list[int]:
     """Return the columns to the right of `x` that a label must not cover."""
     if isinstance(layout.axis, CutTimeAxis):
         return [cut.left for cut in layout.axis.cuts if cut.left > x]

@@ -26,7 +26,7 @@ _SLOTS_MAX: Final = 200
 """Slots per minute. Nodes report four times per second, so finer slots would be empty."""
 
 
-class _Window(NamedTuple):
+class _TimeRange(NamedTuple):
     """The time slots of a chart."""
 
     slots: int
@@ -39,7 +39,7 @@ class _Window(NamedTuple):
     def span_us(self) -> int:
         return self.shown * (SPAN_US // self.slots)
 
-    def trimmed(self, curves: Sequence[Curve]) -> _Window:
+    def trimmed(self, curves: Sequence[Curve]) -> _TimeRange:
         """Return the chart's time range without the empty slots before the curves' first value. The
         range is trimmed only during the first minute.
         """
@@ -59,7 +59,7 @@ class _Window(NamedTuple):
         )
 
 
-def _window(scene: Scene, columns: int, plot_index: int) -> _Window:
+def _chart_time_range(scene: Scene, columns: int, plot_index: int) -> _TimeRange:
     view = scene.view
     samples = [node.samples for node in view.nodes.values() if node.samples]
     first = min((each[0].at for each in samples), default=view.history[0].at if view.history else 0)
@@ -69,36 +69,36 @@ def _window(scene: Scene, columns: int, plot_index: int) -> _Window:
     slots = max(2, min(max(columns, early), reports, _SLOTS_MAX))
     end = metrics.axis_end(scene.now, slots, plot_index)
     since_first = -((first - end) // (SPAN_US // slots))
-    return _Window(slots, max(2, min(slots, since_first)), end)
+    return _TimeRange(slots, max(2, min(slots, since_first)), end)
 
 
-def _latency_tick(ms: float) -> str:
+def _format_latency_tick(ms: float) -> str:
     if ms >= 1_000:
         return f"{ms / 1_000:g} s"
     return f"{ms * 1_000:g} µs" if ms < 0.1 else f"{ms:g} ms"
 
 
-def _milliseconds(ms: float) -> str:
+def _format_latency_ms(ms: float) -> str:
     return latency(round(ms * 1_000))
 
 
-def _summary(lines: Sequence[PlotLine]) -> str:
+def _format_latest_values(lines: Sequence[PlotLine]) -> str:
     return ", ".join(f"{line.word} {line.figure}" for line in lines if line.figure)
 
 
-def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Window) -> PlotPane:
+def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _TimeRange) -> PlotPane:
     window = window.trimmed(curves)
-    lines = window.lines(curves, _milliseconds)
+    lines = window.lines(curves, _format_latency_ms)
     rates = (node.samples[-1].rates for node in scene.view.nodes.values() if node.samples)
     unreported = any(each.puts and not each.put_times for each in rates)
     return PlotPane(
         title=title,
         subtitle="",
-        brief=_summary(lines),
-        shortest=_summary(lines[:1]),
+        brief=_format_latest_values(lines),
+        shortest=_format_latest_values(lines[:1]),
         lines=lines,
         axis=logarithmic_axis(value for line in lines for value in line.values),
-        number=_latency_tick,
+        number=_format_latency_tick,
         end=window.end,
         span_us=window.span_us,
         empty=unavailable_reason(scene.view, "latencies")
@@ -106,23 +106,23 @@ def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _Windo
     )
 
 
-def _latency(scene: Scene, columns: int, plot_index: int) -> PlotPane:
-    window = _window(scene, columns, plot_index)
-    writes = metrics.latencies(scene.view, scene.now, window.slots, "put", plot_index)
-    reads = metrics.latencies(scene.view, scene.now, window.slots, "get", plot_index)[:1]
+def _combined_latency_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    window = _chart_time_range(scene, columns, plot_index)
+    writes = metrics.latency_curves(scene.view, scene.now, window.slots, "put", plot_index)
+    reads = metrics.latency_curves(scene.view, scene.now, window.slots, "get", plot_index)[:1]
     curves = [*writes, *(Curve("reads", curve.values, "owner2") for curve in reads)]
     return replace(
         _latency_chart(scene, "Latency", curves, window), subtitle="writes, and p99 of reads"
     )
 
 
-def write_and_read_latency(scene: Scene, columns: int) -> list[PlotPane]:
+def write_and_read_latency_charts(scene: Scene, columns: int) -> list[PlotPane]:
     """Return one chart for writes and one for reads, with a common scale."""
     kinds: tuple[tuple[RequestKind, str], ...] = (("put", "Write latency"), ("get", "Read latency"))
     charts: list[PlotPane] = []
     for place, (kind, title) in enumerate(kinds):
-        window = _window(scene, columns, place)
-        curves = metrics.latencies(scene.view, scene.now, window.slots, kind, place)
+        window = _chart_time_range(scene, columns, place)
+        curves = metrics.latency_curves(scene.view, scene.now, window.slots, kind, place)
         charts.append(_latency_chart(scene, title, curves, window))
     axis = logarithmic_axis(
         value for chart in charts for line in chart.lines for value in line.values
@@ -134,27 +134,27 @@ def _linear_chart(
     title: str,
     subtitle: str,
     curves: Sequence[Curve],
-    label: Callable[[float], str],
-    window: _Window,
+    format_value: Callable[[float], str],
+    window: _TimeRange,
 ) -> PlotPane:
     window = window.trimmed(curves)
-    lines = window.lines(curves, label)
+    lines = window.lines(curves, format_value)
     return PlotPane(
         title=title,
         subtitle=subtitle,
-        brief=_summary(lines),
-        shortest=_summary(lines[:1]),
+        brief=_format_latest_values(lines),
+        shortest=_format_latest_values(lines[:1]),
         lines=lines,
         axis=linear_axis((value for line in lines for value in line.values), 10.0),
-        number=label,
+        number=format_value,
         end=window.end,
         span_us=window.span_us,
         empty="",
     )
 
 
-def _throughput(scene: Scene, columns: int, plot_index: int) -> PlotPane:
-    view, window = scene.view, _window(scene, columns, plot_index)
+def _throughput_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    view, window = scene.view, _chart_time_range(scene, columns, plot_index)
     curves = metrics.throughput(view, scene.now, window.slots, plot_index)
     source = "at the clients" if view.load is not None else "at the nodes"
     chart = _linear_chart("Throughput", f"requests/s {source}", curves, short_number, window)
@@ -166,8 +166,8 @@ def _throughput(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     )
 
 
-def _traffic(scene: Scene, columns: int, plot_index: int) -> PlotPane:
-    view, window = scene.view, _window(scene, columns, plot_index)
+def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
+    view, window = scene.view, _chart_time_range(scene, columns, plot_index)
     curves = metrics.traffic(view, scene.now, window.slots, plot_index)
     unit = metrics.traffic_unit(view)
     label = size if unit == "bytes" else short_number
@@ -181,22 +181,22 @@ def _traffic(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     )
 
 
-def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
+def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane:
     changes, history = metrics.changes(scene.view, scene.now), scene.view.history
-    span = metrics.span_of(changes, scene.now)
+    span = metrics.time_axis_span_us(changes, scene.now)
     if changes and history:
         observed = scene.now - min(history[0].at, changes[0].began)
         span = min(span, (observed // 2_000_000 + 2) * 2_000_000)
-    end = metrics.changes_edge(scene.now, span, columns)
+    end = metrics.change_chart_end_us(scene.now, span, columns)
     rows = metrics.slots(changes, end, span, columns)
     roles = (("converged", "good"), ("spreading", "warn"))
     unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
         title="Convergence",
         subtitle="time per membership change",
-        brief=metrics.changes_text(changes),
-        shortest=metrics.changes_text(unnamed),
-        minimal=metrics.changes_text(unnamed, median=False),
+        brief=metrics.convergence_summary(changes),
+        shortest=metrics.convergence_summary(unnamed),
+        minimal=metrics.convergence_summary(unnamed, median=False),
         lines=tuple(
             PlotLine(word, tuple(row), role) for (word, role), row in zip(roles, rows, strict=True)
         ),
@@ -210,26 +210,26 @@ def _convergence(scene: Scene, columns: int, _place: int) -> PlotPane:
 
 
 CHARTS: Final[dict[PlotName, Callable[[Scene, int, int], PlotPane]]] = {
-    "latency": _latency,
-    "answers": _throughput,
-    "traffic": _traffic,
-    "agreement": _convergence,
+    "latency": _combined_latency_chart,
+    "answers": _throughput_chart,
+    "traffic": _traffic_chart,
+    "agreement": _convergence_chart,
 }
 """The selectable charts. Each function takes the scene, a width in columns and a grid position."""
 
 
 def secondary_charts(scene: Scene, columns: int, plot_index: int = 0) -> Iterator[PlotPane]:
     """Yield a chart for each other metric that the source reports."""
-    view, window = scene.view, _window(scene, columns, plot_index)
+    view, window = scene.view, _chart_time_range(scene, columns, plot_index)
 
-    def microseconds(us: float) -> str:
+    def format_microseconds(us: float) -> str:
         return latency(round(us))
 
     for title, subtitle, gauge, label in (
         ("Memory", "resident, all nodes", metrics.MEMORY, size),
         ("Network", "bytes/s sent, all nodes", metrics.NETWORK, size),
         ("Disk", "bytes/s written, all nodes", metrics.DISK, size),
-        ("Event loop lag", "slowest node", metrics.LAG, microseconds),
+        ("Event loop lag", "slowest node", metrics.LAG, format_microseconds),
         ("Hints", "waiting for handoff", metrics.HINTS, "{:,.0f}".format),
     ):
         if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, plot_index):

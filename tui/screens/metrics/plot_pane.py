@@ -53,7 +53,7 @@ _WORD: Final = re.compile(r"[^ ]+")
 _PIECE: Final = re.compile(r"\x1b\[(?:0|38;5;(\d+))m|([^\x1b\n]+)|\n")
 
 
-class CurveText(NamedTuple):
+class CurveSegment(NamedTuple):
     """A run of adjacent characters that belong to one curve."""
 
     row: int
@@ -97,33 +97,33 @@ class _Plotext(Protocol):
     def marker(self, symbol: str, pixel: object) -> object: ...
 
 
-def marker_of(curve: int, glyphs: GlyphSet) -> str:
+def curve_marker(curve_index: int, glyphs: GlyphSet) -> str:
     """Return the ASCII marker of a curve, or an empty string for other glyph sets."""
     marks = _MARKERS[glyphs]
-    return marks[curve % len(marks)] if glyphs == "ascii" else ""
+    return marks[curve_index % len(marks)] if glyphs == "ascii" else ""
 
 
-def row_of(share: float, rows: int) -> int:
-    """Return the row in which plotext draws a value, counted from the top. `share` is the value as
+def plot_row_for_fraction(fraction: float, rows: int) -> int:
+    """Return the row in which plotext draws a value, counted from the top. `fraction` is the value as
     a fraction (0 to 1) of the chart's height.
     """
-    return rows - 1 - ceil(share * (rows - 1) - 0.5)
+    return rows - 1 - ceil(fraction * (rows - 1) - 0.5)
 
 
 @lru_cache(maxsize=CACHED_MAX)
 def curve_texts(
     width: int,
     height: int,
-    top: float,
+    y_max: float,
     curves: tuple[Values, ...],
     kind: PlotKind,
     glyphs: GlyphSet,
-) -> tuple[CurveText, ...]:
-    """Render curves with values from 0 to `top` in an area of `width` by `height` cells.
+) -> tuple[CurveSegment, ...]:
+    """Render curves with values from 0 to `y_max` in an area of `width` by `height` cells.
 
     Later curves are drawn over earlier ones, and values outside the range are clamped.
     """
-    if width < 2 or height < 2 or top <= 0:
+    if width < 2 or height < 2 or y_max <= 0:
         return ()
     library = cast("_Plotext", import_module("plotext"))
     figure = library.figure
@@ -134,25 +134,25 @@ def curve_texts(
     figure.plot_size(width, height)
     figure.axes(False)
     figure.ruler(0, 0).ticks([]).lim(0, max(map(len, curves), default=2) - 1 or 1)
-    figure.ruler(1, 0).ticks([]).lim(0, top)
+    figure.ruler(1, 0).ticks([]).lim(0, y_max)
     for number, values in enumerate(curves):
         symbol = _MARKERS[glyphs][number % 8]
         marker = library.marker(symbol, library.pixel(number + 1))
-        for run in _runs(values):
-            points = _drop_level_points(run) if kind == "line" else run
+        for run in _split_at_gaps(values):
+            points = _simplify_flat_segments(run) if kind == "line" else run
             xs = [float(column) for column, _ in points]
-            ys = [min(max(value, 0.0), top) for _, value in points]
+            ys = [min(max(value, 0.0), y_max) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
             figure.draw(signal.lines() if kind == "line" else signal.fillx())
     text = str(figure.build())
-    return _parse_output(text, width, height)
+    return _parse_plotext_output(text, width, height)
 
 
 Run = list[tuple[int, float]]
 """Consecutive (column, value) points without a gap."""
 
 
-def _runs(values: Values) -> list[Run]:
+def _split_at_gaps(values: Values) -> list[Run]:
     """Split a curve where samples are missing."""
     runs: list[Run] = []
     fresh = True
@@ -167,7 +167,7 @@ def _runs(values: Values) -> list[Run]:
     return runs
 
 
-def _drop_level_points(run: Run) -> Run:
+def _simplify_flat_segments(run: Run) -> Run:
     """Remove the interior points of horizontal line segments, because each point takes 30 µs to
     draw.
     """
@@ -176,9 +176,9 @@ def _drop_level_points(run: Run) -> Run:
     return [run[0], *kept, *run[1:][-1:]]
 
 
-def _parse_output(text: str, width: int, height: int) -> tuple[CurveText, ...]:
+def _parse_plotext_output(text: str, width: int, height: int) -> tuple[CurveSegment, ...]:
     """Parse plotext's output into runs of characters, clipped to the requested size."""
-    runs: list[CurveText] = []
+    runs: list[CurveSegment] = []
     x = y = 0
     curve = -1
     for piece in _PIECE.finditer(text):
@@ -186,7 +186,7 @@ def _parse_output(text: str, width: int, height: int) -> tuple[CurveText, ...]:
         if chars is not None:
             if curve >= 0 and y < height:
                 words = _WORD.finditer(chars[: max(0, width - x)])
-                runs += [CurveText(y, x + word.start(), word.group(), curve) for word in words]
+                runs += [CurveSegment(y, x + word.start(), word.group(), curve) for word in words]
             x += len(chars)
         elif piece.group() == "\n":
             x, y = 0, y + 1
@@ -243,7 +243,7 @@ class PlotPane(Struct, frozen=True):
         return any(value is not None for line in self.lines for value in line.values)
 
 
-def columns(width: int) -> int:
+def plot_area_width(width: int) -> int:
     """Return the number of columns for the curves in a panel of this width."""
     return max(2, width - 4 - LEFT - (RIGHT if width >= 54 else RIGHT_SMALL))
 
@@ -269,15 +269,15 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
         for row, line in enumerate(wrap(pane.empty, inner.width)[: inner.height]):
             frame.text(inner.x, inner.y + row, line, "muted")
         return
-    across, rows = columns(box.width), _curve_rows(box)
+    across, rows = plot_area_width(box.width), _curve_rows(box)
     x, y = inner.x + LEFT, inner.y
     _paint_axes(frame, scene, pane, (x, y), (across, rows))
-    for row, column, text, curve in drawn(pane, scene.glyphs, box):
+    for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
         frame.text(x + column, y + row, text, pane.lines[curve].role)
     _paint_end_labels(frame, scene, pane, (x + across + 1, y), rows, inner.right + 1)
 
 
-def drawn(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveText, ...]:
+def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveSegment, ...]:
     """Render the curves of a chart. This is the expensive step, and its result is cached."""
     if not pane.has_values:
         return ()
@@ -285,7 +285,9 @@ def drawn(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveText, ...]:
         tuple(None if v is None else round(pane.axis.height(v) * SCALE, 1) for v in line.values)
         for line in pane.lines
     )
-    return curve_texts(columns(box.width), _curve_rows(box), SCALE, heights, pane.kind, glyphs)
+    return curve_texts(
+        plot_area_width(box.width), _curve_rows(box), SCALE, heights, pane.kind, glyphs
+    )
 
 
 def _paint_axes(
@@ -298,12 +300,12 @@ def _paint_axes(
         frame.text(x - 1, y + row, glyphs.upright, "border")
     taken: set[int] = set()
     for tick in reversed(pane.axis.ticks):
-        row = row_of(pane.axis.height(tick), rows)
+        row = plot_row_for_fraction(pane.axis.height(tick), rows)
         if row not in taken:
             taken.add(row)
             frame.right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
     frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
-    _times(frame, scene, pane, (x, y + rows + 1), across)
+    _paint_time_labels(frame, scene, pane, (x, y + rows + 1), across)
     latest: dict[int, list[TimelineMark]] = {}
     for mark in scene.view.marks:
         back = pane.end - mark.at
@@ -335,7 +337,7 @@ def _paint_marks(
     frame.text(x, y + rows, glyph, role, bold=True)
 
 
-def _times(
+def _paint_time_labels(
     frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], plot_width: int
 ) -> None:
     x, y = origin
@@ -360,10 +362,10 @@ def _paint_end_labels(
     for number, line in enumerate(pane.lines):
         known = [value for value in line.values if value is not None]
         if known:
-            wanted.append((row_of(pane.axis.height(known[-1]), rows), number))
-    for row, number in _spread_rows(sorted(wanted), rows):
+            wanted.append((plot_row_for_fraction(pane.axis.height(known[-1]), rows), number))
+    for row, number in _assign_label_rows(sorted(wanted), rows):
         line = pane.lines[number]
-        letter = marker_of(number, scene.glyphs)
+        letter = curve_marker(number, scene.glyphs)
         text = f"{letter} {line.word}" if letter else line.word
         end = frame.text(x, y + row, fit(text, right - x), line.role, bold=True)
         room = right - end - 1
@@ -371,12 +373,12 @@ def _paint_end_labels(
             frame.text(end + 1, y + row, line.figure, "")
 
 
-def _spread_rows(filter_text: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
+def _assign_label_rows(wanted_rows: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
     """Assign distinct rows to labels from the top down, dropping those for which no row remains."""
     placed: list[tuple[int, int]] = []
     free = 0
-    for index, (row, number) in enumerate(filter_text):
-        left = len(filter_text) - index
+    for index, (row, number) in enumerate(wanted_rows):
+        left = len(wanted_rows) - index
         row = max(free, min(row, rows - left))
         if row >= rows:
             break

@@ -15,14 +15,18 @@ from msgspec.structs import replace
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.draw.sparkline import paint_spark, spark, stacked_bar
+from tui.draw.sparkline import paint_spark, spark, vertical_bar_glyphs
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
-from tui.screens.metrics.plot_contents import CHARTS, secondary_charts, write_and_read_latency
-from tui.screens.metrics.plot_pane import PlotPane, columns, drawn, paint_pane
+from tui.screens.metrics.plot_contents import (
+    CHARTS,
+    secondary_charts,
+    write_and_read_latency_charts,
+)
+from tui.screens.metrics.plot_pane import PlotPane, paint_pane, plot_area_width, render_pane_curves
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.panels.node_roles import paint_roles_panel
@@ -47,7 +51,7 @@ class _Layout(NamedTuple):
     is_grid: bool
 
 
-def _layout(scene: Scene, width: int, height: int) -> _Layout:
+def _choose_layout(scene: Scene, width: int, height: int) -> _Layout:
     body = body_box(width, height)
     is_grid = not scene.plot and width >= WIDE and body.height >= TALL
     if width >= _SIDEBAR_MIN_WIDTH and body.height >= TALL + 2:
@@ -61,7 +65,7 @@ def _layout(scene: Scene, width: int, height: int) -> _Layout:
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     paint_chrome(frame, scene, "plots")
-    layout = _layout(scene, width, height)
+    layout = _choose_layout(scene, width, height)
     if layout.charts.height < 3 or width < 20:
         return frame
     substitutes = _SUBSTITUTE_PANELS if scene.view.nodes else ()
@@ -70,7 +74,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     panels = iter(substitutes)
     across = 0
     for name, chart, box in _placed_charts(scene, layout):
-        across = columns(box.width)
+        across = plot_area_width(box.width)
         if not chart.has_values and (paint_other := next(panels, None)):
             paint_other(frame, scene, box)
             # The panels of an external system use their borders for their own legends.
@@ -83,17 +87,17 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         if layout.is_grid:
             frame.hit(*box, PLOT_TARGET_PREFIX + name)
     if layout.metric_list is not None:
-        paint_list = _paint_sidebar if layout.charts.x else _paint_list
+        paint_list = _paint_sidebar if layout.charts.x else _paint_metric_list
         paint_list(frame, scene, layout.metric_list, across)
     return frame
 
 
-def ahead(scene: Scene, width: int, height: int) -> None:
+def prerender_charts(scene: Scene, width: int, height: int) -> None:
     """Render the curves of the grid in idle time, so that the next frame finds them in the cache."""
-    layout = _layout(scene, width, height)
+    layout = _choose_layout(scene, width, height)
     if layout.is_grid:
         for _, chart, box in _placed_charts(scene, layout):
-            drawn(chart, scene.glyphs, box)
+            render_pane_curves(chart, scene.glyphs, box)
 
 
 def _placed_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, PlotPane, Box]]:
@@ -108,15 +112,15 @@ def _placed_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, Pl
             halves = (
                 area.split_top(area.height // 2) if area.x else area.split_left(area.width // 2)
             )
-            charts = write_and_read_latency(scene, columns(halves[0].width))
+            charts = write_and_read_latency_charts(scene, plot_area_width(halves[0].width))
             if all(chart.has_values for chart in charts):
                 yield from (("latency", *pair) for pair in zip(charts, halves, strict=True))
                 return
     substituted = 0
     for place, (name, box) in enumerate(cells):
-        chart = CHARTS[name](scene, columns(box.width), place)
+        chart = CHARTS[name](scene, plot_area_width(box.width), place)
         if not chart.has_values:
-            others = secondary_charts(scene, columns(box.width), place)
+            others = secondary_charts(scene, plot_area_width(box.width), place)
             if other := next(islice(others, substituted, None), None):
                 chart = replace(other, note=chart.empty)
                 substituted += 1
@@ -127,7 +131,7 @@ def _large_chart(scene: Scene) -> PlotName:
     return scene.plot or PLOTS[0]
 
 
-def _heights(chart: PlotPane, width: int) -> list[float | None]:
+def _normalized_heights(chart: PlotPane, width: int) -> list[float | None]:
     """Resample the first curve to `width` columns, as heights from 0 to 1. Peaks are kept."""
     values = chart.lines[0].values
     heights: list[float | None] = []
@@ -139,7 +143,7 @@ def _heights(chart: PlotPane, width: int) -> list[float | None]:
     return heights
 
 
-def _figures(chart: PlotPane, width: int) -> str:
+def _chart_summary_text(chart: PlotPane, width: int) -> str:
     if not chart.has_values:
         return first_fitting((chart.empty, "no data"), width)
     return first_fitting((chart.brief, chart.shortest, chart.minimal or chart.shortest), width)
@@ -152,7 +156,7 @@ def _paint_name(frame: Frame, scene: Scene, x: int, y: int, title: str, *, selec
     return frame.text(x, y, title, "title", bold=True)
 
 
-def _paint_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
+def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
     """Draw the list of metrics, one per row. `chart_width` is the width of the large chart. The list
     samples the metrics at that width so that its values match the chart.
     """
@@ -163,10 +167,12 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -> None:
         _paint_name(frame, scene, inner.x, y, chart.title, selected=name == _large_chart(scene))
         x = inner.x + 13
         if chart.has_values and spark_width:
-            curve = spark(_heights(chart, spark_width), 1.0, scene.glyphs)
+            curve = spark(_normalized_heights(chart, spark_width), 1.0, scene.glyphs)
             paint_spark(frame, (x, y), curve, "accent", scene.glyphs)
             x += spark_width + 2
-        frame.text(x, y, _figures(chart, inner.right - x), "" if chart.has_values else "muted")
+        frame.text(
+            x, y, _chart_summary_text(chart, inner.right - x), "" if chart.has_values else "muted"
+        )
         frame.hit(box.x, y, box.width, 1, PLOT_TARGET_PREFIX + name)
 
 
@@ -195,10 +201,10 @@ def _paint_entry(frame: Frame, scene: Scene, chart: PlotPane, box: Box, *, selec
         for y, line in enumerate(wrap(chart.empty, box.width)[: box.height - 1], box.y + 1):
             frame.text(box.x, y, line, "muted")
         return
-    frame.right(box.right, box.y, _figures(chart, box.right - x - 2))
+    frame.right(box.right, box.y, _chart_summary_text(chart, box.right - x - 2))
     rows = box.height - 2
     frame.text(box.x, box.y + rows, SETS[scene.glyphs].ghost * box.width, "border")
-    for x, height in enumerate(_heights(chart, box.width), box.x):
+    for x, height in enumerate(_normalized_heights(chart, box.width), box.x):
         if height is not None:
-            for up, char in enumerate(stacked_bar(height, rows, scene.glyphs)):
+            for up, char in enumerate(vertical_bar_glyphs(height, rows, scene.glyphs)):
                 frame.text(x, box.y + rows - up, char, "accent")

@@ -16,9 +16,9 @@ from tui.screens.panels.parts import MAILBOX_LONG
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.applications import (
     TreeLine,
-    chosen_application,
+    find_application,
     supervised_applications,
-    tree_lines,
+    supervision_tree_lines,
 )
 from tui.status.details.node_detail import node_sentence
 from tui.status.state.agreement import is_live
@@ -53,7 +53,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         return frame
     sentence = node_sentence(scene.view, node.name, scene.now)
     paint_chrome(frame, scene, "applications", node.name, sentence)
-    selected, running = chosen_application(node, scene.application), supervised_applications(node)
+    selected, running = find_application(node, scene.application), supervised_applications(node)
     libraries = ", ".join(item.name for item in node.applications if not item.processes)
     if width >= _SIDE_BY_SIDE_WIDTH:
         side, tree = box.split_left(width // 4)
@@ -64,11 +64,11 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         library_lines = wrap(libraries, max(4, width - 4), max_lines=1, placeholder=" …")
         side, tree = box.split_top(min(len(rows), _LIST_ROWS_MAX) + 2 + 3 * len(library_lines))
     listing, below = side.split_bottom(len(library_lines) + 2 if library_lines else 0)
-    _paint_list(frame, scene, listing, rows, selected)
+    _paint_application_list(frame, scene, listing, rows, selected)
     inner = paint_panel(frame, below, "Libraries")
     for y, line in enumerate(library_lines[: inner.height], inner.y):
         frame.text(inner.x, y, line, "faint")
-    _paint_tree(frame, scene, tree, node, selected)
+    _paint_supervision_tree(frame, scene, tree, node, selected)
     return frame
 
 
@@ -86,7 +86,7 @@ def _wrap_into_rows(
     return rows
 
 
-def _paint_list(
+def _paint_application_list(
     frame: Frame,
     scene: Scene,
     box: Box,
@@ -116,10 +116,10 @@ def _paint_list(
             )
 
 
-def _paint_tree(
+def _paint_supervision_tree(
     frame: Frame, scene: Scene, box: Box, node: NodeView, application: RunningApplication | None
 ) -> None:
-    lines = tree_lines(application.processes) if application is not None else []
+    lines = supervision_tree_lines(application.processes) if application is not None else []
     rows = max(0, box.height - 3)
     frame.scroll_max = max(0, len(lines) - rows)
     first = min(scene.scroll, frame.scroll_max)
@@ -164,14 +164,14 @@ def _paint_process(frame: Frame, columns: _Columns, y: int, line: TreeLine) -> N
         frame.text(
             columns.module, y, fit(process.module, columns.kind - columns.module - 1), "faint"
         )
-    frame.text(columns.kind, y, _kind(process), "" if process.supervises else "faint")
+    frame.text(columns.kind, y, _process_kind_label(process), "" if process.supervises else "faint")
     role = "warn" if process.queue >= MAILBOX_LONG else ""
     frame.right(columns.right - 10, y, f"{process.queue:,}", role)
     if process.restarts:
         frame.right(columns.right, y, f"{process.restarts}×", "warn")
 
 
-def _kind(process: SupervisedProcess) -> str:
+def _process_kind_label(process: SupervisedProcess) -> str:
     if not process.supervises:
         return "worker"
     return (

@@ -12,7 +12,7 @@ from cluster.values.members import MemberState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import (
@@ -64,7 +64,7 @@ def engine_fields(node: NodeView) -> list[Field]:
     return [*tags, *(Field(display_label(label), value) for label, value in node.extras)]
 
 
-def wrapped(fields: list[Field], width: int) -> list[Field]:
+def wrap_fields(fields: list[Field], width: int) -> list[Field]:
     """Wrap values that are too long onto additional rows."""
     room = max(8, width - 2 - max((text_width(field.label) for field in fields), default=0))
     return [
@@ -87,7 +87,7 @@ def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
     """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
     fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
     if node.engine_info is None:
-        fields.append(_anti_entropy(scene, node))
+        fields.append(_anti_entropy_field(scene, node))
     count, rooms = rooms_of(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
     if count:
@@ -145,7 +145,7 @@ def _activities(node: NodeView) -> list[Field]:
     return fields
 
 
-def _anti_entropy(scene: Scene, node: NodeView) -> Field:
+def _anti_entropy_field(scene: Scene, node: NodeView) -> Field:
     """Describe the node's latest anti-entropy exchanges with reachable peers. Results for
     unreachable peers are outdated and ignored.
     """
@@ -162,9 +162,9 @@ def _anti_entropy(scene: Scene, node: NodeView) -> Field:
     return Field("anti-entropy", f"{count} differ from {worst.peer}, {ago}", "warn")
 
 
-def detector_fields(scene: Scene) -> list[Field]:
+def failure_detector_fields(scene: Scene) -> list[Field]:
     """Return the settings that determine how fast a failure is detected, if the profile is known."""
-    config = profile_of(scene)
+    config = reported_config(scene)
     if config is None:
         return []
     membership, nodes = config.membership, len(scene.view.nodes)

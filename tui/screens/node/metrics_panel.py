@@ -9,7 +9,7 @@ from cluster.values.snapshot import ReportedFigure
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.draw.sparkline import paint_spark, spark
-from tui.draw.stretch import history_slots, stretched
+from tui.draw.stretch import history_buckets, stretched
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.node.data_panel import Field, paint_fields
@@ -34,22 +34,22 @@ class Metric(NamedTuple):
 
 
 _METRICS: Final = (
-    Metric("writes/s", node_detail.puts, "operations"),
+    Metric("writes/s", node_detail.puts_per_second, "operations"),
     Metric("reads/s", node_detail.gets, "operations"),
-    Metric("p50 ms", node_detail.median_ms, "latencies"),
+    Metric("p50 ms", node_detail.median_latency_ms, "latencies"),
     Metric("p99 ms", node_detail.slowest_ms, "latencies"),
     Metric("hints", node_detail.hints, "hints", is_gauge=True),
-    Metric("messages/s", node_detail.messages, "messages"),
-    Metric("network kB/s", node_detail.network_kb, "network"),
-    Metric("disk kB/s", node_detail.disk_kb, "disk"),
-    Metric("loop lag ms", node_detail.lag_ms, "lag", is_gauge=True),
+    Metric("messages/s", node_detail.messages_per_second, "messages"),
+    Metric("network kB/s", node_detail.network_kb_per_second, "network"),
+    Metric("disk kB/s", node_detail.disk_kb_per_second, "disk"),
+    Metric("loop lag ms", node_detail.event_loop_lag_ms, "lag", is_gauge=True),
     Metric("memory MB", node_detail.memory_mb, "memory", is_gauge=True),
 )
 _EXTERNAL_METRICS: Final = (Metric("operations/s", node_detail.gets, "operations"), *_METRICS[2:])
 """External systems report reads and writes as one figure."""
 
 
-def metrics_of(scene: Scene, node: NodeView) -> list[Metric]:
+def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
     """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
     metrics = [metric for metric in known if reports(scene.view, metric.figure)]
@@ -79,7 +79,7 @@ def paint_metrics_panel(
     columns = box.width - 4 - _LABEL_WIDTH - _VALUE_WIDTH
     samples = node.samples
     first_at, interval_us = (samples[0].at, samples[-1].interval_us) if samples else (scene.now, 0)
-    slots = history_slots(first_at, scene.now, columns, interval_us)
+    slots = history_buckets(first_at, scene.now, columns, interval_us)
     span = (
         [f"last {max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))} s"]
         if samples
@@ -88,7 +88,7 @@ def paint_metrics_panel(
     inner = paint_panel(frame, box, "Metrics", tab="plots", status=span)
     if columns < 1:
         return
-    metrics = metrics_of(scene, node)[: inner.height // chart_rows]
+    metrics = reported_metrics(scene, node)[: inner.height // chart_rows]
     for index, metric in enumerate(metrics):
         chart = Box(inner.x + _LABEL_WIDTH, inner.y + index * chart_rows, columns, chart_rows)
         series = node_series(
@@ -96,14 +96,14 @@ def paint_metrics_panel(
         )
         role = "warn" if metric.figure == "hints" and any(series) else "band"
         _paint_chart(frame, scene, chart, stretched(series, columns), role)
-        y, latest = chart.bottom - 1, _latest(scene, node, metric)
+        y, latest = chart.bottom - 1, _current_metric_value(scene, node, metric)
         frame.text(inner.x, y, metric.label, "muted")
         text = short_number(latest) if latest >= 0 else "–"
         frame.right(inner.right, y, text, "" if latest >= 0.05 else "faint")
     paint_fields(frame, inner.split_top(len(metrics) * chart_rows)[1], details)
 
 
-def _latest(scene: Scene, node: NodeView, metric: Metric) -> float:
+def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float:
     """Return the current value, or -1 if the node isn't reporting."""
     if not node.samples or not is_live(node, scene.now):
         return -1.0

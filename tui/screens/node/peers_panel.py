@@ -25,7 +25,7 @@ from tui.view.model import NodeView
 _WIDE: Final = 52
 
 
-def estimated(node: NodeView) -> bool:
+def has_estimated_round_trips(node: NodeView) -> bool:
     """Return whether a node's round trips are computed from network coordinates instead of measured."""
     return node.engine_info is not None and "round trips" in node.engine_info.estimates
 
@@ -40,10 +40,10 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
         frame.text(inner.x, inner.y, "This node has no peers.", "faint")
         return
     wide = inner.width >= _WIDE
-    has_heard = reports(scene.view, "heard") and not estimated(node)
-    has_trips = (estimated(node) or reports(scene.view, "round trips") or has_heard) and (
-        wide or not has_heard
-    )
+    has_heard = reports(scene.view, "heard") and not has_estimated_round_trips(node)
+    has_trips = (
+        has_estimated_round_trips(node) or reports(scene.view, "round trips") or has_heard
+    ) and (wide or not has_heard)
     name_width = min(20, inner.width - 45) if wide else 4 if has_trips else 6
     state_x = inner.x + name_width + 1
     back_x = inner.right - (11 if wide else 7)
@@ -55,7 +55,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
     if has_heard:
         frame.right(heard_right, inner.y, "heard", "muted")
     if has_trips:
-        heading = "estimated round trip" if estimated(node) else "round trip"
+        heading = "estimated round trip" if has_estimated_round_trips(node) else "round trip"
         frame.right(trip_right, inner.y, heading if wide else "RTT", "muted")
     if len(peers) >= inner.height:
         peers.sort(key=lambda peer: _is_alive(node, peer))
@@ -64,7 +64,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
     traffic = link_traffic(scene.view, node.name, scene.now) if wide else {}
     for y, peer in enumerate(shown, inner.y + 1):
         frame.text(inner.x, y, labels[peer.name], "title", bold=True)
-        text, role = _belief(scene, node, peer)
+        text, role = _peer_state_cell(scene, node, peer)
         frame.text(state_x, y, text, role if live else "faint")
         if has_heard:
             at = node.last_contact.get(peer.name, 0)
@@ -74,7 +74,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
             frame.right(
                 trip_right, y, *_round_trip(scene, node, peer, traffic.get(peer.name), wide=wide)
             )
-        text, role = _belief(scene, peer, node)
+        text, role = _peer_state_cell(scene, peer, node)
         if not is_live(peer, scene.now):
             text, role = f"{SETS[scene.glyphs].silent} no report", "faint"
         frame.text(back_x, y, text if wide else text[0], role)
@@ -89,7 +89,7 @@ def _is_alive(observer: NodeView, peer: NodeView) -> bool:
     return belief is not None and belief.state is MemberState.ALIVE
 
 
-def _belief(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[str, str]:
+def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[str, str]:
     glyphs, belief = SETS[scene.glyphs], observer.opinions.get(peer.name)
     if belief is None:
         return f"{glyphs.joining} unknown", "joining"
@@ -104,7 +104,7 @@ def _round_trip(
         return f"{traffic.lost} lost", "bad"
     if _is_alive(node, peer):
         if peer.name in node.round_trips:
-            about = "~" if estimated(node) and not wide else ""
+            about = "~" if has_estimated_round_trips(node) and not wide else ""
             return f"{about}{node.round_trips[peer.name] / 1000:.1f} ms", ""
         if traffic is not None and traffic.median_us >= 0:
             arrow = ">" if scene.glyphs == "ascii" else "→"

@@ -19,12 +19,12 @@ from tui.screens.node.data_panel import (
     Field,
     data_fields,
     data_summary,
-    detector_fields,
     engine_fields,
+    failure_detector_fields,
     paint_fields_panel,
-    wrapped,
+    wrap_fields,
 )
-from tui.screens.node.metrics_panel import metrics_of, paint_metrics_panel
+from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
 from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
@@ -59,9 +59,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         )
         paint_processes_panel(frame, processes, node.processes)
     if width >= _WIDE:
-        _paint_wide(frame, scene, box, node)
+        _paint_wide_layout(frame, scene, box, node)
     else:
-        _paint_narrow(frame, scene, box, node)
+        _paint_narrow_layout(frame, scene, box, node)
     return frame
 
 
@@ -72,17 +72,17 @@ def subject(scene: Scene) -> NodeId | None:
     return next(iter(scene.view.nodes), None)
 
 
-def _paint_wide(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     left, right = box.split_left(box.width - max(56, box.width * 2 // 5))
-    charts = len(metrics_of(scene, node))
+    charts = len(reported_metrics(scene, node))
     chart_rows = max(1, min(3, (left.height - 9) // max(1, charts)))
     metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
     paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
-    events = _paint_rings(frame, scene, events, node)
+    events = _paint_ring_shares(frame, scene, events, node)
     _paint_events(frame, scene, events, node)
-    details = wrapped(engine_fields(node), right.width - 4)
+    details = wrap_fields(engine_fields(node), right.width - 4)
     data = data_fields(scene, node, right.width - 4)
-    settings = detector_fields(scene)
+    settings = failure_detector_fields(scene)
     panels = [
         (title, fields)
         for title, fields in (("Details", details), ("Data", data), ("Failure detector", settings))
@@ -102,17 +102,17 @@ def _paint_wide(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
         paint_fields_panel(frame, panel, title, fields)
 
 
-def _paint_narrow(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
+def _paint_narrow_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     details = engine_fields(node)
-    rows = max(len(metrics_of(scene, node)) + len(details), min(8, len(scene.view.nodes))) + 2
+    rows = max(len(reported_metrics(scene, node)) + len(details), min(8, len(scene.view.nodes))) + 2
     top, events = box.split_top(rows if box.height - rows >= _EVENTS_HEIGHT_MIN else box.height)
     metrics, peers = top.split_left(top.width - 33 if top.width >= 70 else top.width)
     paint_metrics_panel(frame, scene, metrics, node, details=details)
     paint_peers_panel(frame, scene, peers, node)
-    _paint_events(frame, scene, _paint_rings(frame, scene, events, node), node)
+    _paint_events(frame, scene, _paint_ring_shares(frame, scene, events, node), node)
 
 
-def _paint_rings(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
+def _paint_ring_shares(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
     """Draw the node's share of each named ring, and return the area that remains for its events."""
     rings = scene.view.observed.rings
     rows = min(len(rings) + 3, box.height - _EVENTS_HEIGHT_MIN)
@@ -128,9 +128,12 @@ def _paint_identity(
 ) -> Box:
     """Draw the panel with the node's addresses, and return the area below it."""
     width = box.width - 4
-    lines = [*_flowed(_addresses(node), width), *_flowed(summary, width)[:2]]
+    lines = [
+        *_pack_fields_into_lines(_addresses(node), width),
+        *_pack_fields_into_lines(summary, width)[:2],
+    ]
     panel, below = box.split_top(len(lines) + 2)
-    details = _lifetime(scene, node)
+    details = _uptime_and_health_labels(scene, node)
     address = "HTTP address" if node.engine_info is None else "address"
     copies = scene.takes_keys and node.http_address not in ("", UNKNOWN_ADDRESS)
     inner = paint_panel(
@@ -148,7 +151,7 @@ def _paint_identity(
     return below
 
 
-def _flowed(fields: list[Field], width: int) -> list[list[Field]]:
+def _pack_fields_into_lines(fields: list[Field], width: int) -> list[list[Field]]:
     """Distribute fields over as few lines as possible."""
     lines: list[list[Field]] = []
     room = 0
@@ -179,7 +182,7 @@ def _addresses(node: NodeView) -> list[Field]:
     return [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
 
 
-def _lifetime(scene: Scene, node: NodeView) -> list[str]:
+def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     parts: list[str] = []
     if node.started_at and is_live(node, scene.now) and reports(scene.view, "uptime"):
         parts.append(f"uptime {age(scene.now - node.started_at)}")

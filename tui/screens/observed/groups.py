@@ -26,7 +26,7 @@ def group_rows(scene: Scene) -> int:
     return 3 + max(sum(len(o.observers) for o in g.opinions) for g in scene.view.observed.groups)
 
 
-def roomy_rows(scene: Scene, width: int) -> int:
+def preferred_groups_height(scene: Scene, width: int) -> int:
     """Return the height needed to show the panels of all groups at their preferred width."""
     return group_rows(scene) * -(-len(scene.view.observed.groups) // max(1, width // _WIDTH_ROOMY))
 
@@ -34,7 +34,7 @@ def roomy_rows(scene: Scene, width: int) -> int:
 def paint_groups(frame: Frame, scene: Scene, box: Box) -> None:
     """Fill a box with the panels of the groups, starting at `scene.group`."""
     groups = scene.view.observed.groups
-    width = _WIDTH_ROOMY if roomy_rows(scene, box.width) <= box.height else _WIDTH_MIN
+    width = _WIDTH_ROOMY if preferred_groups_height(scene, box.width) <= box.height else _WIDTH_MIN
     columns = max(1, min(len(groups), box.width // width))
     rows = max(1, min(-(-len(groups) // columns), box.height // group_rows(scene)))
     start = scene.group % len(groups)

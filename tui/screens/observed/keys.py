@@ -9,9 +9,9 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.observed.nodes import paint_overview_panels
-from tui.screens.observed.picture import paint_named_ring, shown_availability, side_text
+from tui.screens.observed.picture import paint_named_ring, shown_availability, split_side_label
 from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_role
-from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_lookup
+from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_key_lookup
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.panels.ring_state import shorten
 from tui.status.state.observed import key_problem, place_key, plural, ring_name, shown_ring
@@ -33,7 +33,7 @@ def paint_keys_screen(frame: Frame, scene: Scene, body: Box) -> None:
         body, picture = body.split_left(body.width - min(body.width * 9 // 20, 2 * body.height + 4))
         paint_named_ring(frame, scene, picture, ring, "ring")
     lookup, rest = body.split_top(LOOKUP_ROWS)
-    paint_lookup(frame, scene, lookup, ring.layout)
+    paint_key_lookup(frame, scene, lookup, ring.layout)
     rings = scene.view.observed.rings
     if scene.followed_key and len(rings) > 1:
         rows = len(rings) + 3
@@ -51,13 +51,13 @@ def _paint_owners(frame: Frame, scene: Scene, box: Box, rings: tuple[ObservedRin
     )
     if shown:
         headings = terms.ring, plural(terms.replica), "up"
-        columns = zip(*(_row(scene, ring) for ring in shown), strict=True)
+        columns = zip(*(_key_owner_cells(scene, ring) for ring in shown), strict=True)
         paint_table(
             frame, inner, [Column(h, cells) for h, cells in zip(headings, columns, strict=True)]
         )
 
 
-def _row(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
+def _key_owner_cells(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
     name = ring_name(scene.view, ring, scene.ring) + f" +{ring.count - 1:,}" * (ring.count > 1)
     placed, state = (
         place_key(ring.layout, scene.followed_key),
@@ -68,7 +68,7 @@ def _row(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
     if placed is None:
         return (name, "title"), ("unknown", "faint"), ("", "")
     live = state.live[placed.range]
-    up = f"{live} of {len(placed.owners)} {side_text(scene, state.side)}".rstrip()
+    up = f"{live} of {len(placed.owners)} {split_side_label(scene, state.side)}".rstrip()
     owners = owners_text(scene, placed.owners, state.down)
     cell = (up, range_role(ring.layout, placed.range, live)) if state.is_known else ("?", "muted")
     return (name, "title"), (owners, ""), cell

@@ -9,7 +9,7 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.node.data_panel import engine_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
-from tui.screens.panels.parts import filtered_nodes, rows_around
+from tui.screens.panels.parts import filtered_nodes, names_around_selection
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.agreement import is_live
 from tui.status.state.coverage import node_states
@@ -18,7 +18,7 @@ from tui.status.state.coverage import node_states
 def paint_nodes_screen(frame: Frame, scene: Scene, body: Box) -> None:
     rows = len(scene.view.nodes) + 3
     table, rest = body.split_top(rows if body.height >= rows + 5 else body.height)
-    _paint_figures(frame, scene, table)
+    _paint_node_statistics(frame, scene, table)
     paint_overview_panels(frame, scene, rest)
 
 
@@ -30,10 +30,10 @@ def paint_overview_panels(frame: Frame, scene: Scene, box: Box) -> None:
     paint_events_panel(frame, scene, events)
 
 
-def _paint_figures(frame: Frame, scene: Scene, box: Box) -> None:
+def _paint_node_statistics(frame: Frame, scene: Scene, box: Box) -> None:
     everyone = [node.name for node in filtered_nodes(scene)]
     rows = max(1, box.height - 3)
-    names = rows_around(everyone, scene.selected, rows)
+    names = names_around_selection(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
     inner = paint_panel(
         frame,

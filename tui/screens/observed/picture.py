@@ -12,15 +12,22 @@ from typing import Final
 
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing, RingLayout
-from tui.draw.cluster_drawing import KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
+from tui.draw.cluster_drawing import (
+    KEY_MARK,
+    Arrow,
+    ClusterDiagram,
+    Range,
+    RingMarker,
+    draw_cluster,
+)
 from tui.draw.frame import Frame, StyledText
-from tui.draw.node_box import NodeBox, Tag
+from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.draw.ring_band import Arc, swatch
+from tui.draw.ring_band import Arc, legend_swatch
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.messages.sequence_panel import paste_with_hits
+from tui.screens.messages.sequence_panel import paste_with_click_targets
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     drawing_sides,
@@ -38,22 +45,28 @@ from tui.status.state.observed import (
     KeyPlacement,
     RingAvailability,
     agreement_text,
-    availability,
     count_of,
     format_range,
     key_problem,
-    out_of_service,
+    out_of_service_nodes,
     percent,
     place_key,
     plural,
     range_bounds,
-    range_level,
+    range_severity,
+    ring_availability,
     ring_name,
     shown_ring,
 )
 from tui.status.state.placement import Health
 from tui.view.format import short_number, size
-from tui.view.ring_ranges import owners_of, range_lengths, ring_size, sample_ranges, shares
+from tui.view.ring_ranges import (
+    owners_of,
+    ownership_fractions,
+    range_lengths,
+    ring_size,
+    sample_range_indexes,
+)
 
 PARTS: Final = 256
 _ARROWS_MAX: Final = 4
@@ -129,7 +142,7 @@ def part_health(layout: RingLayout, live: tuple[int, ...], parts: int) -> tuple[
     """Divide the ring into equal parts, and return the health of the worst range in each."""
     health, positions = [Health.FULL] * parts, ring_size(layout)
     for index, count in enumerate(live):
-        if level := range_level(layout, index, count):
+        if level := range_severity(layout, index, count):
             first, last = (bound - layout.lowest for bound in range_bounds(layout, index))
             last += positions * (last < first)
             for part in range(first * parts // positions, last * parts // positions + 1):
@@ -139,7 +152,7 @@ def part_health(layout: RingLayout, live: tuple[int, ...], parts: int) -> tuple[
 
 def shown_availability(scene: Scene, layout: RingLayout) -> RingAvailability:
     """Return the availability of a ring. In a split, selecting a node selects its side."""
-    return availability(scene.view, scene.now, layout, scene.selected)
+    return ring_availability(scene.view, scene.now, layout, scene.selected)
 
 
 def short_list(scene: Scene, names: Sequence[NodeId], separator: str = " ") -> str:
@@ -148,7 +161,7 @@ def short_list(scene: Scene, names: Sequence[NodeId], separator: str = " ") -> s
     return separator.join(labels[name] for name in names)
 
 
-def side_text(scene: Scene, side: tuple[NodeId, ...]) -> str:
+def split_side_label(scene: Scene, side: tuple[NodeId, ...]) -> str:
     """Return a phrase such as "via c3, c4" for one side of a split, or "" for no side."""
     if len(side) > 3:
         return f"via {len(side)} nodes"
@@ -166,7 +179,7 @@ def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tu
         return [f"no {plural(terms.range)}"], "warn"
     if not state.is_known:
         return [NOT_INSPECTED], "muted"
-    side = side_text(scene, state.side)
+    side = split_side_label(scene, state.side)
     if state.critical.ranges:
         share = f"{glyphs.dead} {percent(state.critical.fraction)}"
         is_unserved = state.unserved.ranges == state.critical.ranges
@@ -203,7 +216,7 @@ def paint_named_ring(
     subtitle = count_of(len(layout.ends), layout.terms.range)
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
         subtitle = ""
-    entries = _legend(scene, ring, state) + _arrow_legend(arrows)
+    entries = _ring_legend(scene, ring, state) + _arrow_legend(arrows)
     # The Ring tab lists the shares in its table.
     with_shares = tab is not None and not scene.view.nodes.keys().isdisjoint(layout.members)
     if state.side and box.width < _SPLIT_SHARES_WIDTH:
@@ -213,11 +226,11 @@ def paint_named_ring(
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
     inner = box.inset(1, 1)
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
-        drawing = _drawing(scene, layout, state, inner, arrows, with_shares=with_shares)
-        paste_with_hits(frame, draw_cluster(drawing, inner.width, inner.height), inner)
+        drawing = _build_ring_drawing(scene, layout, state, inner, arrows, with_shares=with_shares)
+        paste_with_click_targets(frame, draw_cluster(drawing, inner.width, inner.height), inner)
 
 
-def _drawing(
+def _build_ring_drawing(
     scene: Scene,
     layout: RingLayout,
     state: RingAvailability,
@@ -225,20 +238,24 @@ def _drawing(
     arrows: tuple[Arrow, ...],
     *,
     with_shares: bool,
-) -> Drawing:
-    nodes, owned, marked = ring_state(scene), shares(layout), marked_range(scene, layout)
+) -> ClusterDiagram:
+    nodes, owned, marked = (
+        ring_state(scene),
+        ownership_fractions(layout),
+        marked_range(scene, layout),
+    )
     labels = node_labels(tuple(nodes.states), max(6, box.width // 7))
     boxes = node_boxes(scene, nodes, labels, None, numbered=False)
-    idle = out_of_service(scene.view)
+    idle = out_of_service_nodes(scene.view)
 
-    def described(node: NodeBox) -> NodeBox:
+    def annotate_node_box(node: NodeBox) -> NodeBox:
         if with_shares:
             share = percent(owned.get(NodeId(node.name), 0.0))
             node = node._replace(label=f"{node.label} {share}")
         if node.name in idle and node.condition == "up":
             node = node._replace(condition="doubtful")
         if marked is not None and node.name in marked.owners and node.condition != "down":
-            node = node._replace(tags=(Tag(KEY_MARK, (layout.terms.replica,), "accent"),))
+            node = node._replace(tags=(NodeBadge(KEY_MARK, (layout.terms.replica,), "accent"),))
         return node
 
     lit = _owned_parts(layout, scene.selected) if scene.selected in owned else None
@@ -251,16 +268,18 @@ def _drawing(
         texts = (range_label(layout, marked.range), str(marked.range))
         if scene.partition is None:
             texts = tuple(shorten(scene.followed_key, n) for n in (max(9, box.width // 4), 9))
-        pin = Pin(turn, texts)
-    return Drawing(
-        sides=tuple(tuple(described(boxes[n]) for n in side) for side in drawing_sides(nodes)),
+        pin = RingMarker(turn, texts)
+    return ClusterDiagram(
+        sides=tuple(
+            tuple(annotate_node_box(boxes[n]) for n in side) for side in drawing_sides(nodes)
+        ),
         arcs=arcs if layout.ends else (),
         pin=pin,
         arrows=arrows,
         glyphs=scene.glyphs,
         colour=scene.colour,
-        gaps=tuple(start for start, _ in _range_turns(layout)),
-        ranges=() if with_shares else _named_ranges(scene, layout, box),
+        gaps=tuple(start for start, _ in _range_circle_fractions(layout)),
+        ranges=() if with_shares else _owner_labelled_ranges(scene, layout, box),
     )
 
 
@@ -270,7 +289,7 @@ def range_label(layout: RingLayout, index: int) -> str:
 
 
 @lru_cache(maxsize=8)
-def _range_turns(layout: RingLayout) -> tuple[tuple[float, float], ...]:
+def _range_circle_fractions(layout: RingLayout) -> tuple[tuple[float, float], ...]:
     """Return the start and the end of each range, as fractions of the full circle.
 
     The result is empty if a range is so small that the gaps around it would hide it.
@@ -282,9 +301,9 @@ def _range_turns(layout: RingLayout) -> tuple[tuple[float, float], ...]:
     return tuple((end - n / positions, end) for end, n in zip(ends, lengths, strict=True))
 
 
-def _named_ranges(scene: Scene, layout: RingLayout, box: Box) -> tuple[Range, ...]:
+def _owner_labelled_ranges(scene: Scene, layout: RingLayout, box: Box) -> tuple[Range, ...]:
     """Return the ranges with the names of their owners, if the band has room for all names."""
-    turns = _range_turns(layout)
+    turns = _range_circle_fractions(layout)
     if len(turns) > min(_NAMED_MAX, box.height // 2):
         return ()
     names = [short_list(scene, owners_of(layout, index)) for index in range(len(turns))]
@@ -295,7 +314,7 @@ def _named_ranges(scene: Scene, layout: RingLayout, box: Box) -> tuple[Range, ..
 
 @lru_cache(maxsize=8)
 def _owned_parts(layout: RingLayout, name: NodeId | None) -> frozenset[int]:
-    samples = enumerate(sample_ranges(layout, PARTS))
+    samples = enumerate(sample_range_indexes(layout, PARTS))
     return frozenset(part for part, index in samples if name in owners_of(layout, index))
 
 
@@ -303,7 +322,7 @@ def _is_shaped(scene: Scene) -> bool:
     return not scene.colour or scene.glyphs == "ascii"
 
 
-def _legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
+def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
     terms, rings = ring.layout.terms, scene.view.observed.rings
     entries: list[StyledText] = []
     if scene.ring and not any(scene.ring in each.names for each in rings):
@@ -316,18 +335,18 @@ def _legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[S
     if not state.is_known:
         return [*entries, [("last known layout", "muted")]]
     if state.side:
-        entries.append([(f"for requests {side_text(scene, state.side)}", "warn")])
+        entries.append([(f"for requests {split_side_label(scene, state.side)}", "warn")])
     arcs, _ = partition_arcs(tuple(Health), None, _is_shaped(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
     texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)
     levels = list(zip(arcs, (state.full, state.degraded, state.critical), texts, strict=True))
     entries += [
-        [swatch(arc, scene.glyphs), (f" {text}", "muted")]
+        [legend_swatch(arc, scene.glyphs), (f" {text}", "muted")]
         for arc, extent, text in reversed(levels)
         if extent.ranges
     ]
     if scene.selected in ring.layout.members and not state.down:
         entries[-1:] = [
-            [swatch(Arc("selection"), scene.glyphs), (" on the selected node", "muted")]
+            [legend_swatch(Arc("selection"), scene.glyphs), (" on the selected node", "muted")]
         ]
     return entries

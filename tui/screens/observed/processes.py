@@ -14,18 +14,18 @@ from tui.scene import Scene
 from tui.screens.observed.table import Cell, Column, paint_table
 from tui.screens.panels.parts import hidden, matches_filter, visible_names
 from tui.screens.panels.ring_state import node_labels
-from tui.status.state.observed import ProcessList, process_list
+from tui.status.state.observed import ProcessList, list_named_processes
 from tui.view.format import counted
 
 _COUNT_ROWS_MAX: Final = 8
 
 
 def paint_processes_screen(frame: Frame, scene: Scene, body: Box) -> None:
-    listing = process_list(scene.view, scene.now)
+    listing = list_named_processes(scene.view, scene.now)
     rows = min(len(scene.view.nodes), _COUNT_ROWS_MAX, body.height // 3 - 1) + 3
     counts, table = body.split_top(rows if body.height >= 14 else 0)
     _paint_counts(frame, scene, counts, listing)
-    _paint_list(frame, scene, table, listing)
+    _paint_process_list(frame, scene, table, listing)
 
 
 def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
@@ -57,7 +57,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) 
         frame.hit(inner.x, y, inner.width, 1, name)
 
 
-def _paint_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
+def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) -> None:
     glyphs, total = SETS[scene.glyphs], scene.view.observed.process_total
     matching = [
         process
@@ -86,7 +86,7 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) ->
         legend=legend,
     )
 
-    def state(process: NamedProcess) -> Cell:
+    def state_cell(process: NamedProcess) -> Cell:
         if process.node in processes.stale:
             return f"{glyphs.dead} node down", "bad"
         if (process.registry, process.name) in processes.duplicates:
@@ -94,8 +94,8 @@ def _paint_list(frame: Frame, scene: Scene, box: Box, processes: ProcessList) ->
         return f"{glyphs.alive} running", "muted"
 
     paint_table(frame, inner, [
-        Column("name", [(p.name, state(p)[1].replace("muted", "")) for p in shown]),
-        Column("state", [state(p) for p in shown]),
+        Column("name", [(p.name, state_cell(p)[1].replace("muted", "")) for p in shown]),
+        Column("state", [state_cell(p) for p in shown]),
         Column("node", [(p.node, "title") for p in shown]),
         Column("registry", [(p.registry, "muted") for p in shown]),
         Column("restarted by", [(p.restarted_by, "muted") for p in shown]),

@@ -8,30 +8,35 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.picture import marked_range, short_list, shown_availability, side_text
+from tui.screens.observed.picture import (
+    marked_range,
+    short_list,
+    shown_availability,
+    split_side_label,
+)
 from tui.screens.observed.table import Cell, Column, paint_table
 from tui.status.state.observed import (
     format_position,
     format_range,
     percent,
     plural,
-    range_level,
+    range_severity,
     ring_name,
 )
 from tui.view.format import capitalized
 from tui.view.ring_ranges import (
     owners_of,
-    range_counts,
+    ownership_fractions,
+    range_counts_by_node,
     range_lengths,
     ring_size,
-    sample_ranges,
-    shares,
+    sample_range_indexes,
 )
 
 
-def range_role(layout: RingLayout, index: int, live: int) -> str:
-    """Return the colour role of a range that has `live` owners up."""
-    return ("good", "warn", "bad")[range_level(layout, index, live)]
+def range_role(layout: RingLayout, index: int, live_owners: int) -> str:
+    """Return the colour role of a range that has `live_owners` owners up."""
+    return ("good", "warn", "bad")[range_severity(layout, index, live_owners)]
 
 
 def owners_text(scene: Scene, owners: tuple[NodeId, ...], down: frozenset[NodeId]) -> str:
@@ -55,18 +60,18 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         frame,
         box,
         capitalized(plural(terms.range)),
-        status=[side_text(scene, state.side)],
+        status=[split_side_label(scene, state.side)],
         legend=[[(f"{count - len(shown):,} more", "muted")]] * (len(shown) < count),
     )
     lengths = range_lengths(layout)
 
-    def name(index: int) -> Cell:
+    def range_name_cell(index: int) -> Cell:
         text = format_position(layout, layout.ends[index])
         text = format_range(layout, index) if layout.hex_digits else text
         is_marked = marked is not None and index == marked.range
         return (f"{SETS[scene.glyphs].here} {text}", "accent") if is_marked else (f"  {text}", "")
 
-    def live(index: int) -> Cell:
+    def live_owners_cell(index: int) -> Cell:
         text = f"{state.live[index]} of {len(layout.owners[index])}"
         return (
             (text, range_role(layout, index, state.live[index]))
@@ -75,9 +80,9 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
         )
 
     columns = [
-        Column("  range" if layout.hex_digits else "  last position", [*map(name, shown)]),
+        Column("  range" if layout.hex_digits else "  last position", [*map(range_name_cell, shown)]),
         Column(plural(terms.replica), [(owners_text(scene, owners_of(layout, i), state.down), "") for i in shown]),
-        Column("up", [*map(live, shown)]),
+        Column("up", [*map(live_owners_cell, shown)]),
         Column("share", [(percent(lengths[i] / ring_size(layout), 1), "muted") for i in shown], True),
     ]  # fmt: skip
     if shown:
@@ -97,14 +102,14 @@ def paint_node_rings_panel(frame: Frame, scene: Scene, box: Box, name: NodeId) -
     layouts = [ring.layout for ring in shown]
     x = paint_table(frame, inner, [
         Column(terms.ring, [(title, "title") for title in titles]),
-        Column("owns", [(percent(shares(each).get(name, 0.0), 1), "") for each in layouts], True),
-        Column(plural(terms.range), [(f"{range_counts(each).get(name, 0):,} of {len(each.ends):,}", "") for each in layouts], True),
+        Column("owns", [(percent(ownership_fractions(each).get(name, 0.0), 1), "") for each in layouts], True),
+        Column(plural(terms.range), [(f"{range_counts_by_node(each).get(name, 0):,} of {len(each.ends):,}", "") for each in layouts], True),
     ])  # fmt: skip
     if (width := inner.right - x) < 12:
         return
     frame.text(x, inner.y, "owned parts", "muted")
     for y, layout in enumerate(layouts, inner.y + 1):
-        for column, index in enumerate(sample_ranges(layout, width), x):
+        for column, index in enumerate(sample_range_indexes(layout, width), x):
             is_owner = name in owners_of(layout, index)
             frame.text(
                 column, y, *((SETS[scene.glyphs].bar, "band") if is_owner else ("·", "border"))

@@ -64,7 +64,7 @@ def merged_stages(
     return [*stages[:back], *before, stages[back], *after, *stages[back + 1 :]]
 
 
-def measured_duration(scene: Scene, stage: RecoveryStage) -> str:
+def format_stage_duration(scene: Scene, stage: RecoveryStage) -> str:
     """Format how long a stage has taken, or return an empty string if it hasn't started."""
     if stage.state not in ("running", "done"):
         return ""
@@ -74,12 +74,12 @@ def measured_duration(scene: Scene, stage: RecoveryStage) -> str:
     return duration(length)
 
 
-def measured_mark(scene: Scene, stage: RecoveryStage) -> str:
+def stage_state_symbol(scene: Scene, stage: RecoveryStage) -> str:
     glyphs = SETS[scene.glyphs]
     return {"done": glyphs.yes, "running": glyphs.here, "manual": "!", "waiting": ""}[stage.state]
 
 
-def paint_measured(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
+def paint_measured_recovery(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
     """Draw the recovery stages that were measured on an external system.
 
     If the node ran named processes, also show where those processes restarted.
@@ -97,7 +97,7 @@ def paint_measured(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery)
     else:
         stages, moves = box.split_top(len(recovery.stages) + 3)
     _paint_stages(frame, scene, stages, recovery)
-    _paint_moves(frame, scene, moves, recovery)
+    _paint_process_moves(frame, scene, moves, recovery)
 
 
 def _paint_stages(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
@@ -105,8 +105,8 @@ def _paint_stages(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) 
     stages = sorted(recovery.stages, key=lambda s: s.after_return or s.state == "waiting")
     automatic = {"manual": MANUAL, "waiting": "waiting"}
     paint_table(frame, inner, [
-        Column("  stage", [(f"{measured_mark(scene, s):1} {s.label}", ROLES[s.state]) for s in stages]),
-        Column("time", [(automatic.get(s.state) or measured_duration(scene, s), "") for s in stages]),
+        Column("  stage", [(f"{stage_state_symbol(scene, s):1} {s.label}", ROLES[s.state]) for s in stages]),
+        Column("time", [(automatic.get(s.state) or format_stage_duration(scene, s), "") for s in stages]),
         Column("amount", [(stage_progress(stage), "") for stage in stages]),
     ])  # fmt: skip
     paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], _details(recovery))
@@ -118,7 +118,7 @@ def _details(recovery: NodeRecovery) -> list[Cell]:
     return [(f"{stage.label}: {stage.detail}", "muted") for stage in by_urgency if stage.detail]
 
 
-def _paint_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
+def _paint_process_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -> None:
     matching = [
         move
         for move in recovery.moves
@@ -143,14 +143,14 @@ def _paint_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) -
         legend=legend,
     )
 
-    def destination(move: ProcessMove) -> Cell:
+    def destination_cell(move: ProcessMove) -> Cell:
         if move.at:
             return move.node, "title"
         return ("not yet", "warn") if move.restarted_by else ("not restarted", "bad")
 
     paint_table(frame, inner, [
         Column("name", [(move.name, "") for move in moves]),
-        Column("now on", [destination(move) for move in moves]),
+        Column("now on", [destination_cell(move) for move in moves]),
         Column("after", [(duration(m.at - recovery.began) if m.at else "", "") for m in moves], True),
         Column("registry", [(move.registry, "muted") for move in moves]),
     ])  # fmt: skip

@@ -16,12 +16,12 @@ from tui.screens.observed.picture import (
     range_label,
     ring_status,
     shown_availability,
-    side_text,
+    split_side_label,
 )
 from tui.screens.observed.ranges import paint_ranges_panel, range_role
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture import DRAWING_MIN
-from tui.screens.panels.parts import rows_around
+from tui.screens.panels.parts import names_around_selection
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import (
@@ -32,7 +32,7 @@ from tui.status.state.observed import (
     format_position,
     format_range,
     key_problem,
-    out_of_service,
+    out_of_service_nodes,
     percent,
     plural,
     ring_name,
@@ -42,11 +42,11 @@ from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import (
     differing_fraction,
     owners_of,
-    range_counts,
+    ownership_fractions,
+    range_counts_by_node,
     range_lengths,
     ring_size,
-    sample_ranges,
-    shares,
+    sample_range_indexes,
 )
 
 _TWO_COLUMNS: Final = 72
@@ -58,7 +58,7 @@ _LIST_ROWS: Final = 6
 
 
 def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> None:
-    owner_rows = len(_table_names(ring)) + 3
+    owner_rows = len(_members_and_reporters(ring)) + 3
     top, owners = body.split_bottom(min(owner_rows, max(6, body.height * 2 // 5)))
     if top.height < DRAWING_MIN[1] + 2:
         paint_owners_panel(frame, scene, body, ring)
@@ -77,12 +77,12 @@ def paint_rings(frame: Frame, scene: Scene, body: Box, ring: ObservedRing) -> No
     notes = [wrap(text, max(1, side.width - 4), break_on_hyphens=False) for text, _ in _notes(ring)]
     needed += sum(map(len, notes)) + bool(notes)
     rings, ranges = rings.split_top(needed if rings.height >= needed + _LIST_ROWS else rings.height)
-    paint_lookup(frame, scene, lookup, ring.layout)
+    paint_key_lookup(frame, scene, lookup, ring.layout)
     _paint_ring_list(frame, scene, rings, ring)
     paint_ranges_panel(frame, scene, ranges, ring.layout)
 
 
-def _table_names(ring: ObservedRing) -> list[NodeId]:
+def _members_and_reporters(ring: ObservedRing) -> list[NodeId]:
     """Return the names of a ring's members and of the nodes that report on the ring.
 
     Nodes that own no ranges are included.
@@ -97,9 +97,9 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     Each row shows the exact share of the ring that the member owns, and how the member's view of
     the ring compares with the displayed layout.
     """
-    layout, everyone = ring.layout, _table_names(ring)
+    layout, everyone = ring.layout, _members_and_reporters(ring)
     rows = max(1, box.height - 3)
-    names = rows_around(everyone, scene.selected, rows)
+    names = names_around_selection(everyone, scene.selected, rows)
     hidden = len(everyone) - len(names)
     inner = paint_panel(
         frame,
@@ -112,7 +112,7 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
     )
     if not names or inner.height < 2:
         return
-    owned, counts = shares(layout), range_counts(layout)
+    owned, counts = ownership_fractions(layout), range_counts_by_node(layout)
     state = shown_availability(scene, layout)
     down = state.down
     labels = node_labels(tuple(everyone), max(12, inner.width // 4))
@@ -120,30 +120,30 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         Column("member", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
-        Column(f"state {side_text(scene, state.side)}".rstrip(), [_state(scene, name, state) for name in names]),
-        Column("its own ring", [_view(scene, ring, name) for name in names]),
+        Column(f"state {split_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
+        Column("its own ring", [_layout_agreement_cell(scene, ring, name) for name in names]),
     ])  # fmt: skip
     for y, name in enumerate(names, start=inner.y + 1):
         if name in scene.view.nodes:
             frame.hit(inner.x, y, inner.width, 1, name)
     if inner.right - x >= _STRIP_MIN and layout.ends:
         strip = Box(x, inner.y, inner.right - x, inner.height)
-        _paint_strip(frame, scene, strip, layout, names, down)
+        _paint_ownership_strip(frame, scene, strip, layout, names, down)
 
 
-def _state(scene: Scene, name: NodeId, ring: RingAvailability) -> Cell:
-    state, is_down = ring_state(scene).states.get(name), name in ring.down
+def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability) -> Cell:
+    state, is_down = ring_state(scene).states.get(name), name in availability.down
     if state is None:
         return ("not a member", "bad") if is_down else ("", "")
-    if name in out_of_service(scene.view):
+    if name in out_of_service_nodes(scene.view):
         return f"{SETS[scene.glyphs].suspect} not serving", "warn"
-    if is_down and ring.side and state.word == "alive":
+    if is_down and availability.side and state.word == "alive":
         return f"{SETS[scene.glyphs].suspect} unreachable", "warn"
     role = "bad" if is_down else "muted" if state.word == "alive" else "warn"
     return f"{state.glyph(scene.glyphs)} {state.label}", role
 
 
-def _view(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:
+def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:
     """Describe how the ring layout that a node reports compares with the displayed layout."""
     if name in ring.missing_on:
         return f"no such {ring.layout.terms.ring}", "warn"
@@ -157,7 +157,7 @@ def _view(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:
     return f"{SETS[scene.glyphs].differs} {what}", "warn"
 
 
-def _paint_strip(
+def _paint_ownership_strip(
     frame: Frame,
     scene: Scene,
     box: Box,
@@ -175,7 +175,7 @@ def _paint_strip(
         box.width,
     )
     frame.text(box.x, box.y, heading, "muted")
-    for x, index in enumerate(sample_ranges(layout, box.width), start=box.x):
+    for x, index in enumerate(sample_range_indexes(layout, box.width), start=box.x):
         owners = owners_of(layout, index)
         for y, name in enumerate(names, start=box.y + 1):
             if name not in owners:
@@ -192,7 +192,7 @@ def _followed_key_problem(scene: Scene, layout: RingLayout) -> str:
     return scene.followed_key and key_problem(scene.view, layout, scene.followed_key)
 
 
-def paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
+def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
     """Draw the position and the owners of the followed key or of the selected range."""
     terms, function = layout.terms, KEY_HASHES.get(layout.hash_function)
     offer = ["/ find a key", "/ key"] if function is not None and scene.takes_keys else []
@@ -219,7 +219,7 @@ def paint_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> No
     labels = node_labels((*layout.members,), max(6, inner.width // max(1, layout.replicas) - 8))
     absent = " (unreachable)" if state.side else " (down)"
     owners = ", ".join(labels[n] + absent * (n in state.down) for n in marked.owners) or "none"
-    summary = f"{live} of {len(marked.owners)} up {side_text(scene, state.side)}".rstrip()
+    summary = f"{live} of {len(marked.owners)} up {split_side_label(scene, state.side)}".rstrip()
     summary = summary if state.is_known else NOT_INSPECTED
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
     lines: list[Cell] = []
@@ -253,14 +253,14 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) 
     )
     states = [ring_status(scene, ring, shown_availability(scene, ring.layout)) for ring in listed]
 
-    def name(ring: ObservedRing) -> Cell:
+    def ring_name_cell(ring: ObservedRing) -> Cell:
         text = ring_name(scene.view, ring, scene.ring)
         text += f" +{ring.count - 1:,}" if ring.count > 1 else ""
         here = SETS[scene.glyphs].here
         return (f"{here} {text}", "selection") if ring is shown else (f"  {text}", "")
 
     paint_table(frame, inner, [
-        Column(f"  {terms.ring}", [name(ring) for ring in listed]),
+        Column(f"  {terms.ring}", [ring_name_cell(ring) for ring in listed]),
         Column("state", [(first_fitting(texts, inner.width - 18), role) for texts, role in states]),
         Column(plural(terms.range), [(f"{len(ring.layout.ends):,}", "") for ring in listed], True),
         Column(plural(terms.replica), [(str(ring.layout.replicas), "") for ring in listed], True),

@@ -23,16 +23,16 @@ _CELL_WIDTH: Final = 8
 """Columns for one figure in a matrix."""
 
 
-def _units(scene: Scene) -> tuple[str, str]:
+def _message_and_hint_units(scene: Scene) -> tuple[str, str]:
     engine = engine_info(scene.view)
     return (engine.message_unit, engine.hint_unit) if engine is not None else ("messages", "hints")
 
 
-def _figure(value: float, form: Callable[[float], str], role: str = "") -> Cell:
-    return ("", "") if value < 0 else (form(value), role if value else "faint")
+def _number_cell(value: float, format_value: Callable[[float], str], role: str = "") -> Cell:
+    return ("", "") if value < 0 else (format_value(value), role if value else "faint")
 
 
-def _names(scene: Scene) -> tuple[NodeId, ...]:
+def _linked_node_names(scene: Scene) -> tuple[NodeId, ...]:
     links = scene.view.observed.links
     return tuple(
         sorted({n for link in links for n in (link.source, link.target)}, key=natural_order)
@@ -47,7 +47,7 @@ def paint_links_panel(
     If there isn't room for every link, show the selected node's links first, and then those with
     queued data or the most traffic.
     """
-    links, (messages, hints) = scene.view.observed.links, _units(scene)
+    links, (messages, hints) = scene.view.observed.links, _message_and_hint_units(scene)
     ranked = sorted(
         links,
         key=lambda k: (scene.selected in (k.source, k.target), k.hints, k.queued_bytes, k.messages_per_s, k.bytes_per_s),
@@ -71,13 +71,13 @@ def paint_links_panel(
     )
     if not shown:
         return
-    labels = node_labels(_names(scene), max(6, (inner.width - 44) // 2))
+    labels = node_labels(_linked_node_names(scene), max(6, (inner.width - 44) // 2))
     x = paint_table(frame, inner, [
         Column("link", [(f"{labels[k.source]} → {labels[k.target]}", "title") for k in shown]),
         Column(hints, [(f"{k.hints:,}" if k.hints else "", "warn") for k in shown], True),
-        Column(f"{messages}/s", [_figure(k.messages_per_s, short_number) for k in shown], True),
-        Column("queue", [_figure(k.queued_bytes, size, "warn") for k in shown], True),
-        Column("bytes/s", [_figure(k.bytes_per_s, size) for k in shown], True),
+        Column(f"{messages}/s", [_number_cell(k.messages_per_s, short_number) for k in shown], True),
+        Column("queue", [_number_cell(k.queued_bytes, size, "warn") for k in shown], True),
+        Column("bytes/s", [_number_cell(k.bytes_per_s, size) for k in shown], True),
     ])  # fmt: skip
     load = [link.messages_per_s if rates else link.bytes_per_s for link in shown]
     for y, (link, value) in enumerate(zip(shown, load, strict=True), start=inner.y + 1):
@@ -92,11 +92,11 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> Box:
 
     If there is enough room, also draw a matrix for each traffic metric.
     """
-    names, links = _names(scene), scene.view.observed.links
+    names, links = _linked_node_names(scene), scene.view.observed.links
     figures: list[tuple[str, Callable[[LinkTraffic], Cell]]] = [
-        (f"{_units(scene)[0].capitalize()} per second", lambda k: _figure(k.messages_per_s, short_number, "accent")),
-        ("Bytes per second", lambda k: _figure(k.bytes_per_s, size, "accent")),
-        ("Send queue", lambda k: _figure(k.queued_bytes, size, "warn")),
+        (f"{_message_and_hint_units(scene)[0].capitalize()} per second", lambda k: _number_cell(k.messages_per_s, short_number, "accent")),
+        ("Bytes per second", lambda k: _number_cell(k.bytes_per_s, size, "accent")),
+        ("Send queue", lambda k: _number_cell(k.queued_bytes, size, "warn")),
     ]  # fmt: skip
     figures = [each for each in figures if any(each[1](link)[0] for link in links)]
     figures = figures[: body.width // (_CELL_WIDTH * (len(names) + 1) + 4)]
@@ -104,7 +104,7 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> Box:
         body, matrices = body.split_bottom(len(names) + 3)
         for index, (title, cell) in enumerate(figures):
             box, matrices = matrices.split_left(matrices.width // (len(figures) - index))
-            _paint_matrix(frame, scene, box, title, cell)
+            _paint_traffic_matrix(frame, scene, box, title, cell)
     picture, table = body.split_left(
         min(2 * body.height + 4, body.width - 64) * (body.width >= 100)
     )
@@ -112,11 +112,11 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> Box:
     return picture
 
 
-def _paint_matrix(
+def _paint_traffic_matrix(
     frame: Frame, scene: Scene, box: Box, title: str, cell: Callable[[LinkTraffic], Cell]
 ) -> None:
     inner = paint_panel(frame, box, title, subtitle="row to column")
-    names = _names(scene)
+    names = _linked_node_names(scene)
     step = inner.width // (len(names) + 1)
     labels = node_labels(names, step - 1)
     cells = {(link.source, link.target): cell(link) for link in scene.view.observed.links}

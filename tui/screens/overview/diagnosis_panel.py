@@ -27,21 +27,21 @@ from tui.status.state.agreement import agreement
 from tui.status.state.observed import skipped_text
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import remedies
-from tui.view.format import capitalized, counted, cut_name, short_names
+from tui.view.format import abbreviate_name, abbreviate_names, capitalized, counted
 from tui.view.text_width import text_width
 
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
 """The parenthesis that starts the arguments of a function call."""
 
 
-class _Row(NamedTuple):
+class _DiagnosisRow(NamedTuple):
     text: StyledText
     target: HitTarget
     continues: bool = False
     """Whether the row continues the paragraph of the previous row."""
 
 
-def _alarms(scene: Scene) -> list[Finding]:
+def _ordered_alarms(scene: Scene) -> list[Finding]:
     """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
     omitted if one of the adapter's alarms already explains it.
     """
@@ -57,28 +57,28 @@ def _alarms(scene: Scene) -> list[Finding]:
     return sorted(alarms, key=lambda finding: finding not in troubles)
 
 
-def diagnosis_rows(scene: Scene, width: int) -> int:
+def diagnosis_panel_height(scene: Scene, width: int) -> int:
     """Return the height that a panel of the given width needs to show every problem in full."""
-    return len([*_rows(scene, _alarms(scene), max(10, width - 4))]) + 2
+    return len([*_rows(scene, _ordered_alarms(scene), max(10, width - 4))]) + 2
 
 
 def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> list[Finding]:
     """Shorten the alarms so that as many as possible fit. The last alarms lose details first."""
     forms = list(alarms)
 
-    def excess() -> int:
+    def count_overflow_rows() -> int:
         return sum(len([*_finding_rows(scene, form, width)]) for form in forms) - height
 
     for index in reversed(range(1, len(forms))):
-        if excess() > 0:
+        if count_overflow_rows() > 0:
             impact = forms[index].short or forms[index].impact
             step = forms[index].short_step or forms[index].first_step or forms[index].next_step
             forms[index] = replace(forms[index], impact=impact, cause="", next_step=step)
-    return [_fitting_form(scene, forms[0], width, height), *forms[1:]]
+    return [_shorten_finding_to_fit(scene, forms[0], width, height), *forms[1:]]
 
 
 def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    alarms = _alarms(scene)
+    alarms = _ordered_alarms(scene)
     glyphs = SETS[scene.glyphs]
     status = (
         f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
@@ -102,16 +102,16 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     )
     if content.width < 10:
         return
-    rows = _whole_paragraphs(rows, content.height)
+    rows = _fit_whole_paragraphs(rows, content.height)
     if engine_info(scene.view) is not None and hidden <= 0:
-        rows += [_Row([], Jump("home"))] if rows and hidden < -3 else []
-        rows += _detail_rows(scene, content.width, content.height - len(rows))
+        rows += [_DiagnosisRow([], Jump("home"))] if rows and hidden < -3 else []
+        rows += _node_detail_rows(scene, content.width, content.height - len(rows))
     for y, row in enumerate(rows[: content.height], content.y):
         frame.runs(content.x, y, row.text)
         frame.hit(content.x, y, content.width, 1, row.target)
 
 
-def _whole_paragraphs(rows: list[_Row], height: int) -> list[_Row]:
+def _fit_whole_paragraphs(rows: list[_DiagnosisRow], height: int) -> list[_DiagnosisRow]:
     """Return the rows of the leading paragraphs that fit completely in `height` rows.
 
     If even the first paragraph doesn't fit, it is truncated.
@@ -122,7 +122,7 @@ def _whole_paragraphs(rows: list[_Row], height: int) -> list[_Row]:
     return rows[: end or height]
 
 
-def _breakable(text: str, width: int) -> str:
+def _add_wrap_points(text: str, width: int) -> str:
     """Insert a space after the opening parentheses of any function call that is wider than `width`.
 
     The spaces allow the call to wrap, and they don't change its meaning.
@@ -132,17 +132,17 @@ def _breakable(text: str, width: int) -> str:
 
 
 def _paragraph(
-    lead: tuple[str, str], text: str, role: str, width: int, target: HitTarget
-) -> Iterator[_Row]:
-    """Wrap a text, with `lead` before its first line and the other lines indented."""
-    indent = len(lead[0])
+    prefix: tuple[str, str], text: str, role: str, width: int, target: HitTarget
+) -> Iterator[_DiagnosisRow]:
+    """Wrap a text, with `prefix` before its first line and the other lines indented."""
+    indent = len(prefix[0])
     room = max(1, width - indent)
-    for number, line in enumerate(wrap(_breakable(text, room), room, break_on_hyphens=False)):
-        parts = [(" " * indent, "") if number else lead, (line.replace("( ", "("), role)]
-        yield _Row(parts, target, number > 0)
+    for number, line in enumerate(wrap(_add_wrap_points(text, room), room, break_on_hyphens=False)):
+        parts = [(" " * indent, "") if number else prefix, (line.replace("( ", "("), role)]
+        yield _DiagnosisRow(parts, target, number > 0)
 
 
-def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
+def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_DiagnosisRow]:
     glyphs, target = SETS[scene.glyphs], finding_target(finding, scene.view)
     mark = (f"{glyphs.no} ", "bad") if finding.alarm else (f"{glyphs.here} ", "muted")
     text = f"{finding.impact}: {finding.cause}." if finding.cause else f"{finding.impact}."
@@ -151,13 +151,15 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Row]:
     yield from _paragraph(mark, text, "", width, target)
     # A shorter step is better than an option that is broken across lines.
     steps = filter(None, (finding.next_step, finding.first_step, finding.short_step))
-    whole = (s for s in steps if max(map(len, _breakable(s, width - 4).split(" "))) <= width - 4)
+    whole = (
+        s for s in steps if max(map(len, _add_wrap_points(s, width - 4).split(" "))) <= width - 4
+    )
     yield from _paragraph(
         ("  → ", "accent"), next(whole, finding.next_step), "accent", width, target
     )
 
 
-def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
+def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
     """Return a problem report that is shortened to fit the given size.
 
     The cause is shortened first, and then the suggested next step. A command is never cut off.
@@ -174,7 +176,7 @@ def _fitting_form(scene: Scene, finding: Finding, width: int, height: int) -> Fi
     return next(fitting, forms[-1])
 
 
-def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
+def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_DiagnosisRow]:
     view = scene.view
     for finding in (*alarms, *(notice for notice in view.findings if not notice.alarm)):
         yield from _finding_rows(scene, finding, width)
@@ -189,7 +191,7 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Row]:
             )
 
 
-def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
+def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_DiagnosisRow]:
     """Yield rows with the details that nodes report, starting with the selected node.
 
     The available rows are shared among the nodes, and a detail is never truncated.
@@ -197,9 +199,9 @@ def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]
-    short = short_names(scene.view.nodes, width // 5)
+    short = abbreviate_names(scene.view.nodes, width // 5)
     for node in nodes:
-        lead = f"{short.get(node.name, cut_name(node.name, width // 2))}  "
+        lead = f"{short.get(node.name, abbreviate_name(node.name, width // 2))}  "
         lines = [""]
         for detail in node_details(scene, node):
             longer = f"{lines[-1]}, {detail}" if lines[-1] else detail
@@ -210,6 +212,6 @@ def _detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Row]:
             ):
                 lines.append(detail)
         for number, line in enumerate(filter(None, lines)):
-            yield _Row(
+            yield _DiagnosisRow(
                 [(" " * text_width(lead) if number else lead, "title"), (line, "muted")], node.name
             )

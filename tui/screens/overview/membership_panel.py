@@ -15,13 +15,13 @@ from tui.draw.frame import Frame, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.claims import data_claims
+from tui.screens.panels.claims import read_write_claims
 from tui.screens.panels.members_table import (
     Members,
-    followed_master,
+    followed_master_cell,
     hint_count,
     paint_history,
-    paint_name,
+    paint_node_name,
     paint_row_background,
     paint_table,
     state_label,
@@ -29,7 +29,7 @@ from tui.screens.panels.members_table import (
 )
 from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
 from tui.status.state.agreement import is_live
-from tui.status.state.observed import NOT_INSPECTED, is_uninspected
+from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
 from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 from tui.view.text_width import text_width
@@ -39,7 +39,7 @@ TABLE_MIN_WIDTH: Final = 54
 _RUNNING: Final = ("alive", "refusing")
 
 
-def membership_rows(scene: Scene, width: int) -> int:
+def membership_panel_height(scene: Scene, width: int) -> int:
     """Return the height that the panel needs to give every node its own row."""
     return max(1, len(scene.view.nodes)) + 2 + (width >= TABLE_MIN_WIDTH)
 
@@ -60,7 +60,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
         or ("as seen by each node" if as_table and len(names) > 1 else ""),
         status=status,
         status_role=role,
-        legend=_legend(scene, box.width),
+        legend=_guarantee_legend(scene, box.width),
     )
     if content.height < 1 or content.width < 12 or not names:
         return
@@ -75,7 +75,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
 def _status(members: Members) -> tuple[tuple[str, ...], str]:
     """Return the panel's status text in several lengths, and its colour role."""
     glyphs = SETS[members.scene.glyphs]
-    if is_uninspected(members.scene.view):
+    if is_adapter_detached(members.scene.view):
         return (NOT_INSPECTED,), "muted"
     if len(members.membership.network_groups) > 1:
         return (f"{glyphs.no} {len(members.membership.network_groups)} sides",), "bad"
@@ -95,7 +95,7 @@ def _status(members: Members) -> tuple[tuple[str, ...], str]:
     return (f"{mark} {alive:,} of {len(states):,} alive", f"{alive:,}/{len(states):,} alive"), role
 
 
-def _legend(scene: Scene, width: int) -> list[StyledText]:
+def _guarantee_legend(scene: Scene, width: int) -> list[StyledText]:
     """Return the legend of the Membership panel, which shows whether each guarantee about client
     writes holds. Violated guarantees come first.
     """
@@ -103,10 +103,10 @@ def _legend(scene: Scene, width: int) -> list[StyledText]:
     if engine is not None:
         return [[(f"{engine.engine} is polled every {duration(engine.every_us)}", "faint")]]
     entries: list[StyledText] = []
-    for claim in sorted(data_claims(scene), key=lambda claim: claim.mark != "no"):
+    for claim in sorted(read_write_claims(scene), key=lambda claim: claim.mark != "no"):
         role = "bad" if claim.mark == "no" else "muted"
         if text := first_fitting((claim.brief, claim.figure), width - 7):
-            entries.append([claim.shape(SETS[scene.glyphs]), (f" {text}", role)])
+            entries.append([claim.symbol_and_colour(SETS[scene.glyphs]), (f" {text}", role)])
     return entries
 
 
@@ -114,7 +114,7 @@ def _paint_name_and_state(frame: Frame, members: Members, name: NodeId, x: int, 
     """Draw a node's name and state in the compact layout, which has no header, and return the next
     column.
     """
-    paint_name(frame, members, name, x, y)
+    paint_node_name(frame, members, name, x, y)
     x += members.name_width + 1
     if members.has_masters:
         paint_master_mark(frame, members.scene, x, y, members.scene.view.nodes[name])
@@ -130,7 +130,7 @@ def _agreement(members: Members, name: NodeId) -> str:
     return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
-def _note(members: Members, name: NodeId) -> tuple[str, str]:
+def _node_note_and_colour(members: Members, name: NodeId) -> tuple[str, str]:
     """Return a short note about a node, and the note's colour role. The note is shown when the row
     is too narrow for the node's history chart.
     """
@@ -142,11 +142,11 @@ def _note(members: Members, name: NodeId) -> tuple[str, str]:
     return "", ""
 
 
-def _figure(members: Members, name: NodeId) -> tuple[str, str]:
+def _compact_value_cell(members: Members, name: NodeId) -> tuple[str, str]:
     """Return the single value that a narrow row shows for a node, and its colour role."""
     view = members.scene.view
     if members.has_masters:
-        return followed_master(members.scene, view.nodes[name])
+        return followed_master_cell(members.scene, view.nodes[name])
     if engine_info(view) is not None:
         return "", ""
     return (
@@ -159,8 +159,8 @@ def _figure(members: Members, name: NodeId) -> tuple[str, str]:
 def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
     rows = list(enumerate(names, box.y))
     x = max(_paint_name_and_state(frame, members, name, box.x, y) for y, name in rows) + 2
-    figures = [_figure(members, name) for name in names]
-    notes = [_note(members, name) for name in names]
+    figures = [_compact_value_cell(members, name) for name in names]
+    notes = [_node_note_and_colour(members, name) for name in names]
     width = max(text_width(text) for text, _ in figures)
     if width and x + width + 1 + max(text_width(text) for text, _ in notes) <= box.right:
         for (y, _), (text, role) in zip(rows, figures, strict=True):
@@ -209,7 +209,7 @@ def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -
         _paint_remainder(frame, members, box, set(names).difference(shown))
     for index, name in enumerate(shown):
         x, y = box.x + index % per_row * cell, box.y + index // per_row
-        paint_name(frame, members, name, x, y)
+        paint_node_name(frame, members, name, x, y)
         label = state_label(members, name)
         end = frame.runs(x + members.name_width + 1, y, label if with_state else label[:1])
         frame.hit(x, y, end - x, 1, name)

@@ -21,14 +21,11 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
-from tui.screens.overview.diagnosis_panel import (
-    diagnosis_rows,
-    paint_diagnosis_panel,
-)
-from tui.screens.overview.membership_panel import membership_rows, paint_membership_panel
+from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
+from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
 from tui.screens.panels.ownership import paint_ownership_panel
 from tui.screens.recovery.panel import paint_recovery_panel
-from tui.status.health.findings import assess
+from tui.status.health.findings import assess_health
 from tui.status.state.coverage import common_ring
 from tui.status.state.system import reports
 
@@ -77,11 +74,11 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     roomy = column.height >= _MEMBERSHIP_MIN_ROWS + 1 + _MESSAGES_ROOMY_ROWS + _EVENTS_ROWS
     others = _MESSAGES_ROOMY_ROWS - 1 + _EVENTS_ROWS if roomy else _MESSAGES_ROWS
     most = max(_MEMBERSHIP_MIN_ROWS, min(column.height - others, column.height * 2 // 5))
-    membership, rest = column.split_top(min(membership_rows(scene, column.width), most))
+    membership, rest = column.split_top(min(membership_panel_height(scene, column.width), most))
     panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
-    alarms = assess(scene.view, scene.now).alarms
+    alarms = assess_health(scene.view, scene.now).alarms
     if scene.view.observed.links:
-        return panels + _arrange_links(scene, rest, roomy=roomy, has_alarms=bool(alarms))
+        return panels + _arrange_traffic_panels(scene, rest, roomy=roomy, has_alarms=bool(alarms))
     has_advice = not scene.can_inject_faults and any(alarm.next_step for alarm in alarms)
     shows_messages = reports(scene.view, "messages") and not has_advice
     paint_second = paint_messages_panel if shows_messages else paint_diagnosis_panel
@@ -91,14 +88,14 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     wanted = _MESSAGES_LARGE_ROWS if large else _MESSAGES_ROOMY_ROWS
     messages, rest = rest.split_top(min(wanted, rest.height - _EVENTS_ROWS))
     panels.append((paint_second, messages))
-    ownership_rows = _ownership_rows(scene)
+    ownership_rows = _ownership_panel_height(scene)
     if ownership_rows and rest.height >= ownership_rows + _EVENTS_ROWS:
         ownership, rest = rest.split_top(ownership_rows)
         panels.append((paint_ownership_panel, ownership))
     return [*panels, (paint_events_panel, rest)]
 
 
-def _arrange_links(
+def _arrange_traffic_panels(
     scene: Scene, box: Box, *, roomy: bool, has_alarms: bool
 ) -> list[tuple[PanelPainter, Box]]:
     """Lay out the panels below the Membership panel, for an external system that reports its
@@ -112,7 +109,7 @@ def _arrange_links(
         return [(paint_diagnosis_panel if needs_room else paint_links_panel, box)]
     most = box.height * 2 // 5 if needs_room else box.height - _EVENTS_ROWS
     if needs_room:
-        most = min(most, box.height - diagnosis_rows(scene, box.width))
+        most = min(most, box.height - diagnosis_panel_height(scene, box.width))
         if most < _LINKS_MIN_ROWS:
             return [(paint_diagnosis_panel, box)]
     links, rest = box.split_top(min(len(scene.view.observed.links) + 3, most))
@@ -127,7 +124,7 @@ def _arrange_links(
     ]
 
 
-def _ownership_rows(scene: Scene) -> int:
+def _ownership_panel_height(scene: Scene) -> int:
     """Return the height of the Ownership panel, or 0 if the cluster has no partitions to show."""
     ring = common_ring(scene.view.nodes, scene.now)
     return len(ring.members) + 3 if ring is not None and ring.partitions > 1 else 0

@@ -13,9 +13,9 @@ from cluster.analysis.masters import dual_master_us, shared_terms
 from cluster.config import SECOND
 from tui.glyphs import Glyphs
 from tui.scene import Scene
-from tui.screens.panels.forecast import profile_of
-from tui.status.health.incidents import audit_was_early
-from tui.status.health.refusals import SPAN_US, current_share, low_success_rate
+from tui.screens.panels.forecast import reported_config
+from tui.status.health.incidents import audit_preceded_recovery
+from tui.status.health.refusals import SPAN_US, current_success_rate, success_rate_if_low
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import (
     common_ring,
@@ -45,7 +45,7 @@ class MeasuredClaim(Struct, frozen=True):
     brief: str
     """The claim and its figure in at most 34 characters."""
 
-    def shape(self, glyphs: Glyphs) -> tuple[str, str]:
+    def symbol_and_colour(self, glyphs: Glyphs) -> tuple[str, str]:
         """Return the symbol and the colour role that show whether the guarantee holds."""
         match self.mark:
             case "yes":
@@ -58,12 +58,12 @@ class MeasuredClaim(Struct, frozen=True):
                 return glyphs.joining, "muted"
 
 
-def claims(scene: Scene) -> list[MeasuredClaim]:
+def measure_claims(scene: Scene) -> list[MeasuredClaim]:
     results = [_durability_claim(scene)]
     if architecture_of(scene.view) != "masterless":
         results += [
-            _one_master(scene),
-            _none_discarded(scene),
+            _single_master_claim(scene),
+            _no_discarded_writes_claim(scene),
         ]  # These come early, in case not all claims fit.
     results += [
         _acknowledgement_claim(scene),
@@ -72,16 +72,16 @@ def claims(scene: Scene) -> list[MeasuredClaim]:
         _availability_claim(scene),
     ]
     if architecture_of(scene.view) == "masterless":
-        results.append(_balance_claim(scene))
+        results.append(_load_balance_claim(scene))
     return [claim for claim in results if claim is not None]
 
 
-def data_claims(scene: Scene) -> list[MeasuredClaim]:
+def read_write_claims(scene: Scene) -> list[MeasuredClaim]:
     """Return the guarantees about client reads and writes, each with its measured result."""
     results = [
         _durability_claim(scene),
-        _one_master(scene),
-        _none_discarded(scene),
+        _single_master_claim(scene),
+        _no_discarded_writes_claim(scene),
         _acknowledgement_claim(scene),
         _availability_claim(scene),
     ]
@@ -98,7 +98,7 @@ def _durability_claim(scene: Scene) -> MeasuredClaim | None:
         return MeasuredClaim("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
     brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
     return MeasuredClaim(
-        "open" if audit_was_early(scene.view) else "no", NO_WRITE_LOST, figure, brief
+        "open" if audit_preceded_recovery(scene.view) else "no", NO_WRITE_LOST, figure, brief
     )
 
 
@@ -133,12 +133,12 @@ def _availability_claim(scene: Scene) -> MeasuredClaim | None:
         return None
     share = _format_share(load.answered)
     text = f"{share} of operations served"
-    refused = low_success_rate(scene.view, scene.now)
+    refused = success_rate_if_low(scene.view, scene.now)
     if refused is not None:
         recent = (
             f"{_format_share(refused.answered / refused.tried)} in the last {SPAN_US // SECOND} s"
         )
-        current = current_share(scene.view)
+        current = current_success_rate(scene.view)
         latest = f"now {_format_share(current.answered / current.tried)}" if current else recent
         return MeasuredClaim("no", text, recent, f"{share} served, {latest}")
     outage = max(load.outage_us, load.unwritten_us)
@@ -152,7 +152,7 @@ def _availability_claim(scene: Scene) -> MeasuredClaim | None:
     return MeasuredClaim(mark, text, f"{noun} {duration(outage)}", brief)
 
 
-def _one_master(scene: Scene) -> MeasuredClaim | None:
+def _single_master_claim(scene: Scene) -> MeasuredClaim | None:
     """Report whether two nodes ever acted as master at the same time. Return None for architectures
     that don't elect a master.
     """
@@ -172,7 +172,7 @@ def _one_master(scene: Scene) -> MeasuredClaim | None:
     return MeasuredClaim("no" if overlap else "yes", "One master at a time", figure, brief)
 
 
-def _none_discarded(scene: Scene) -> MeasuredClaim | None:
+def _no_discarded_writes_claim(scene: Scene) -> MeasuredClaim | None:
     """Report how many acknowledged writes were discarded. Return None unless the architecture is
     `failover`, the only one that discards such writes.
     """
@@ -212,9 +212,9 @@ def _quorum_claim(scene: Scene) -> MeasuredClaim | None:
     return MeasuredClaim("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
 
 
-def _balance_claim(scene: Scene) -> MeasuredClaim | None:
+def _load_balance_claim(scene: Scene) -> MeasuredClaim | None:
     ring = common_ring(scene.view.nodes, scene.now)
-    config = profile_of(scene)
+    config = reported_config(scene)
     if ring is None or config is None or len(ring.members) <= ring.replicas:
         return None
     replicas = replicas_per_member(ring).values()

@@ -12,21 +12,29 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
-from tui.draw.cluster_drawing import HINT_MARK, KEY_MARK, Arrow, Drawing, Pin, Range, draw_cluster
+from tui.draw.cluster_drawing import (
+    HINT_MARK,
+    KEY_MARK,
+    Arrow,
+    ClusterDiagram,
+    Range,
+    RingMarker,
+    draw_cluster,
+)
 from tui.draw.frame import Frame, StyledText
-from tui.draw.node_box import NodeBox, Tag
+from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.draw.ring_band import Arc, Weight, swatch
+from tui.draw.ring_band import Arc, Weight, legend_swatch
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.panels.followed import playing_rows, shown_arrows
+from tui.screens.panels.followed import shown_arrows, trace_replay_progress
 from tui.screens.panels.ring_state import (
     RingState,
     fallback_nodes,
+    followed_key_location,
     has_masters,
-    key_location,
     master_term,
     node_labels,
     ring_state,
@@ -34,7 +42,7 @@ from tui.screens.panels.ring_state import (
 )
 from tui.status.details.key_detail import key_in_facts
 from tui.status.state.agreement import is_live
-from tui.status.state.masters import architecture_of, leaders, mastership
+from tui.status.state.masters import architecture_of, leaders, master_status_of
 from tui.status.state.placement import (
     Health,
     Location,
@@ -46,7 +54,7 @@ from tui.status.state.placement import (
 )
 from tui.status.state.system import engine_info
 from tui.view.format import counted, share_of_keys, short_number, slot_percent
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
 _WEIGHTS: Final[dict[Health, Weight]] = {
@@ -99,9 +107,9 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     """Draw the cluster picture in a panel, with arrows for the messages of the trace that is being
     replayed.
     """
-    summary, location = summarise(scene), key_location(scene)
+    summary, location = summarise(scene), followed_key_location(scene)
     entries, arrows = legend(scene, summary, location), _arrows(scene)
-    story = scene.story_selection.pictured or playing_rows(scene)[0]
+    story = scene.story_selection.pictured or trace_replay_progress(scene)[0]
     if (
         location is not None
         and story is not None
@@ -163,12 +171,12 @@ def paint_picture(
     if ring is not None and numbered and box.height >= 20:
         count = ring.slots or ring.partitions
         scale = ("0", str(count // 2), str(count - 1))
-    drawing = Drawing(
+    drawing = ClusterDiagram(
         sides=tuple(tuple(nodes[name] for name in side) for side in drawing_sides(state)),
         arcs=summary.arcs,
         ranges=_ranges(ring, labels) if ring is not None and ring.led else (),
         pin=_pin(ring, location, box) if ring is not None and location is not None else None,
-        links=_links(scene, state),
+        links=_connected_node_pairs(scene, state),
         arrows=arrows,
         scale=scale,
         glyphs=scene.glyphs,
@@ -183,7 +191,7 @@ def paint_picture(
 # --- the band, the title and the legend ---------------------------------------------------------------
 
 
-_SUMMARIES: Final = Memo[ClusterSummary](16)
+_SUMMARIES: Final = IdentityCache[ClusterSummary](16)
 
 
 def summarise(scene: Scene) -> ClusterSummary:
@@ -200,7 +208,7 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
     owned = partitions_by_node(ring).get(scene.selected) if scene.selected else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
-    entries = _health_entries(ring, health, shaped, highlighted=lit)
+    entries = _health_legend_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status(scene, ring, health)
     if lit and owned is not None and scene.selected is not None:
         name = shorten(scene.selected, 12)
@@ -253,7 +261,7 @@ def partition_arcs(
     return tuple(arcs), True
 
 
-def _health_entries(
+def _health_legend_entries(
     ring: RingTable, health: RingHealth, use_shapes: bool, *, highlighted: bool
 ) -> tuple[LegendEntry, ...]:
     replicas, quorum = ring.replicas, health.quorum
@@ -329,7 +337,7 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
 
 
-def table_conflict(scene: Scene) -> list[StyledText]:
+def ring_conflict_legend(scene: Scene) -> list[StyledText]:
     """Return a legend entry that warns that the nodes disagree on the partition table. The result
     is empty if all nodes use the table that is drawn.
     """
@@ -345,16 +353,16 @@ def table_conflict(scene: Scene) -> list[StyledText]:
 def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> list[StyledText]:
     """Return the entries for the bottom border, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
-    entries = table_conflict(scene) + [
-        [swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
+    entries = ring_conflict_legend(scene) + [
+        [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
         if entry.partitions
     ]
-    line = swatch(Arc("band", "line"), scene.glyphs)
+    line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
         entries.append([(glyphs.crown, "title"), (f" {master_term(scene)}", "muted")])
         entries.append([line, (" follows", "muted")])
-    elif not state.has_ring and _links(scene, state):
+    elif not state.has_ring and _connected_node_pairs(scene, state):
         entries.append([line, (" see each other as alive", "muted")])
     if len(state.states) > CIRCLE_NODES_MAX:
         entries.append([(glyphs.alive, "band"), (" node", "muted")])
@@ -365,15 +373,15 @@ def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> 
     return entries
 
 
-def _pin(ring: RingTable, location: Location, box: Box) -> Pin:
+def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
     turn = (location.partition + 0.5) / ring.partitions
     place = f"partition {location.partition}"
     if ring.slots:
         place = f"slot {location.slot}" if location.key else slot_range(ring, location.partition)
     if not location.key:
-        return Pin(turn, (place,) if ring.slots else (place, str(location.partition)))
+        return RingMarker(turn, (place,) if ring.slots else (place, str(location.partition)))
     labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
-    return Pin(turn, labels, place if box.height >= 20 else "")
+    return RingMarker(turn, labels, place if box.height >= 20 else "")
 
 
 def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
@@ -409,37 +417,37 @@ def drawing_sides(state: RingState) -> list[list[NodeId]]:
     return list(sides.values())
 
 
-def _tags(
+def _tags_by_node(
     scene: Scene, state: RingState, location: Location | None, *, numbered: bool
-) -> dict[NodeId, tuple[Tag, ...]]:
+) -> dict[NodeId, tuple[NodeBadge, ...]]:
     """Return the labels to draw on the nodes in the cluster picture.
 
     A node gets a label if it stores a replica of the key that the user follows, or hints for such a
     replica. During a network split, every node that stores hints gets a label.
     """
-    tags: dict[NodeId, tuple[Tag, ...]] = {}
+    tags: dict[NodeId, tuple[NodeBadge, ...]] = {}
     nodes = scene.view.nodes
     if location is not None:
         for index, name in enumerate(location.replicas):
             ordinal = _ORDINALS[index] if index < len(_ORDINALS) else f"{index + 1}th"
             ranked = numbered and state.has_ring and location.slot is None and location.key
-            texts = (ordinal,) if ranked else _key_variants(location.key)
+            texts = (ordinal,) if ranked else _key_abbreviations(location.key)
             if state.conditions[name] != "down":
-                tags[name] = (Tag(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
+                tags[name] = (NodeBadge(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
     if state.membership.network_groups:
         for name in state.membership.observers:
             if count := sum(hints.count for hints in nodes[name].hints):
                 texts = (counted(count, "hint"), short_number(count))
-                tags[name] = (*tags.get(name, ()), Tag(HINT_MARK, texts, "warn"))
+                tags[name] = (*tags.get(name, ()), NodeBadge(HINT_MARK, texts, "warn"))
     elif location is not None:
         for name, replica in fallback_nodes(state, location).items():
             if any(hints.target == replica and hints.count for hints in nodes[name].hints):
-                tags[name] = (Tag(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
+                tags[name] = (NodeBadge(HINT_MARK, (f"hint for {replica}", "hint"), "warn"),)
     return tags
 
 
 @lru_cache(maxsize=8)
-def _key_variants(key: str) -> tuple[str, ...]:
+def _key_abbreviations(key: str) -> tuple[str, ...]:
     """Return a key and its shortened forms for a node's tag, longest first. The last form is the
     word "key", because a few letters of a key would be unreadable.
     """
@@ -455,14 +463,14 @@ def node_boxes(
     numbered: bool,
 ) -> dict[NodeId, NodeBox]:
     """Return the box of each node, with its state, its role and its tags."""
-    glyphs, tags = SETS[scene.glyphs], _tags(scene, state, location, numbered=numbered)
+    glyphs, tags = SETS[scene.glyphs], _tags_by_node(scene, state, location, numbered=numbered)
     boxes: dict[NodeId, NodeBox] = {}
     for name, node_state in state.states.items():
         node, condition = scene.view.nodes.get(name), state.conditions[name]
         symbol, caption = "", ""
         if condition != "up":
             symbol, caption = node_state.glyph(scene.glyphs), node_state.label
-        role = mastership(scene.view, node, scene.now) if node is not None else ""
+        role = master_status_of(scene.view, node, scene.now) if node is not None else ""
         if role and condition != "down":
             symbol = glyphs.crown if role == "acting" else glyphs.shadow
             caption = caption or master_term(scene)
@@ -473,7 +481,7 @@ def node_boxes(
     return boxes
 
 
-def _links(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
+def _connected_node_pairs(scene: Scene, state: RingState) -> tuple[tuple[str, str], ...]:
     """Return the pairs of nodes to connect with a line.
 
     Each follower is connected to its master. In a cluster with neither masters nor a ring, each

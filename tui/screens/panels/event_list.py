@@ -10,16 +10,16 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, clock
-from tui.screens.panels.parts import filtered_lines, jump_to
+from tui.screens.panels.parts import filtered_lines, link_for_event_line
 from tui.status.text.event_rows import EventRow, merge_lines
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.text_width import text_width
 
 OFFSET_MAX_US: Final = 600_000_000
 """Largest offset from the start of an incident. Later rows show the clock time."""
 _CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
 """A colon, a parenthesis, or a comma that isn't inside a list of names."""
-_ROWS: Final[Memo[list[EventRow]]] = Memo(8)
+_ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
 def is_own(scene: Scene) -> bool:
@@ -27,7 +27,7 @@ def is_own(scene: Scene) -> bool:
     return scene.can_inject_faults and scene.takes_keys
 
 
-def merged_rows(scene: Scene) -> list[EventRow]:
+def merged_event_rows(scene: Scene) -> list[EventRow]:
     """Return the rows of the cluster-wide event log, up to the time being displayed. Routine
     maintenance events are included only if a filter is active.
     """
@@ -47,18 +47,18 @@ def merged_rows(scene: Scene) -> list[EventRow]:
     )
 
 
-def offset_text(at: int, origin: int) -> str:
-    """Format the time since `origin`, such as "+0.55 s". Return an empty string if `origin` is 0 or
+def format_time_offset(at_us: int, origin_us: int) -> str:
+    """Format the time since `origin_us`, such as "+0.55 s". Return an empty string if `origin_us` is 0 or
     the offset is out of range.
     """
-    offset = at - origin
-    if not origin or not 0 <= offset < OFFSET_MAX_US:
+    offset = at_us - origin_us
+    if not origin_us or not 0 <= offset < OFFSET_MAX_US:
         return ""
     digits = 2 if offset < 9_995_000 else 1 if offset < 99_950_000 else 0
     return f"+{offset / 1e6:.{digits}f} s"
 
 
-def _symbol(glyphs: Glyphs, row: EventRow) -> tuple[str, str]:
+def _event_symbol_and_colour(glyphs: Glyphs, row: EventRow) -> tuple[str, str]:
     if row.kind == "probe":
         return glyphs.silent, "muted"
     match row.tone:
@@ -88,7 +88,7 @@ def paint_rows(
     """
     glyphs = SETS[scene.glyphs]
     rows = rows[: box.height]
-    offsets = [offset_text(row.at, origin) for row in rows]
+    offsets = [format_time_offset(row.at, origin) for row in rows]
     if precise:
         columns = 9 if any(offsets) else 0
         times = [
@@ -107,9 +107,9 @@ def paint_rows(
             frame.text(box.x, y, " " * box.width, bg="selected.bg")
             frame.text(box.x - 1, y, glyphs.here, "notice", bold=True)
         x = frame.text(box.x, y, time.rjust(time_width), "faint")
-        frame.hit(box.x, y, time_width, 1, jump_to(scene, row.lines[0]))
-        x = frame.text(x + 2, y, *_symbol(glyphs, row)) + 1
-        text = first_fitting(row.texts, room) or whole_clauses(row.texts[-1], room)
+        frame.hit(box.x, y, time_width, 1, link_for_event_line(scene, row.lines[0]))
+        x = frame.text(x + 2, y, *_event_symbol_and_colour(glyphs, row)) + 1
+        text = first_fitting(row.texts, room) or drop_clauses_to_fit(row.texts[-1], room)
         frame.text(x, y, text, "muted" if row.lines[0].upkeep or row.tone == "muted" else "")
         reporters = {line.node for line in row.lines}
         node = row.lines[0].node if len(reporters) == 1 else row.lines[0].subject
@@ -118,15 +118,15 @@ def paint_rows(
             frame.hit(x, y, text_width(text), 1, node)
 
 
-def whole_clauses(text: str, room: int) -> str:
-    """Shorten a sentence to `room` columns by dropping its last clauses. If too little would
+def drop_clauses_to_fit(text: str, width: int) -> str:
+    """Shorten a sentence to `width` columns by dropping its last clauses. If too little would
     remain, truncate the sentence with an ellipsis instead.
     """
-    if text_width(text) <= room:
+    if text_width(text) <= width:
         return text
-    ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= room]
+    ends = [end.start() for end in _CLAUSE_END.finditer(text) if end.start() <= width]
     # The part after a semicolon is advice, which can mislead unless it is complete.
-    advice = text.find("; ", 0, room + 2)
+    advice = text.find("; ", 0, width + 2)
     clauses = text[: advice if advice > 0 else max(ends, default=0)]
     balanced = clauses.count("(") == clauses.count(")")
-    return clauses if balanced and room // 3 < text_width(clauses) <= room else fit(text, room)
+    return clauses if balanced and width // 3 < text_width(clauses) <= width else fit(text, width)

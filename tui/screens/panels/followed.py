@@ -6,14 +6,14 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
 from tui.scene import Scene
-from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_of
+from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
 from tui.status.stories.story import Story
-from tui.status.stories.story_playback import KeptStories, refresh_stories, rows_played
+from tui.status.stories.story_playback import SavedTraces, count_played_rows, refresh_saved_traces
 
 ARROWS_MAX: Final = 4
 
 
-class ShownArrow(NamedTuple):
+class MessageArrow(NamedTuple):
     """A traced message between two nodes, for the cluster picture."""
 
     source: NodeId
@@ -25,9 +25,9 @@ class ShownArrow(NamedTuple):
     reply: bool = False
 
 
-def kept_stories(scene: Scene) -> KeptStories:
+def retained_traces(scene: Scene) -> SavedTraces:
     speed = scene.simulated.speed if scene.simulated is not None else 1.0
-    return refresh_stories(
+    return refresh_saved_traces(
         scene.story_selection.kept, scene.view, scene.now, scene.followed_key, speed
     )
 
@@ -40,48 +40,48 @@ def followed_key(scene: Scene) -> str:
     """
     if scene.followed_key:
         return scene.followed_key
-    story = scene.story_selection.pictured or kept_stories(scene).playing
+    story = scene.story_selection.pictured or retained_traces(scene).playing
     return story.key if story is not None else ""
 
 
-def playing_rows(scene: Scene) -> tuple[Story | None, int]:
+def trace_replay_progress(scene: Scene) -> tuple[Story | None, int]:
     """Return the trace that is being replayed, and how many of its rows have been shown so far."""
-    kept = kept_stories(scene)
+    kept = retained_traces(scene)
     if kept.playing is None:
         return None, 0
-    count = len(sequence_of(kept.playing, scene.view).rows)
+    count = len(sequence_diagram_of(kept.playing, scene.view).rows)
     if not scene.motion or (scene.simulated is not None and scene.simulated.paused):
         return kept.playing, count
-    return kept.playing, min(count, rows_played(kept, scene.now))
+    return kept.playing, min(count, count_played_rows(kept, scene.now))
 
 
-def shown_arrows(scene: Scene) -> tuple[ShownArrow, ...]:
+def shown_arrows(scene: Scene) -> tuple[MessageArrow, ...]:
     """Return the message arrows to draw in the cluster picture.
 
     The arrows are the requests that the replay of a trace has shown so far, with at most one per
     pair of nodes. If a step is selected on the Messages tab, only that step is returned.
     """
     if (story := scene.story_selection.pictured) is not None:
-        rows = sequence_of(story, scene.view).rows
+        rows = sequence_diagram_of(story, scene.view).rows
         if scene.story_selection.step is not None:
             selected = (row for row in rows if row.fact.id == scene.story_selection.step)
-            return tuple(_arrow(row) for row in selected if _joins_nodes(row))
+            return tuple(_arrow_for_row(row) for row in selected if _is_between_two_nodes(row))
         played = len(rows)
     else:
-        story, played = playing_rows(scene)
+        story, played = trace_replay_progress(scene)
     if story is None:
         return ()
     requests: dict[frozenset[NodeId], SequenceRow] = {}
-    for row in sequence_of(story, scene.view).rows[:played]:
-        if row.shape == "request" and _joins_nodes(row):
+    for row in sequence_diagram_of(story, scene.view).rows[:played]:
+        if row.shape == "request" and _is_between_two_nodes(row):
             requests.setdefault(frozenset((row.source, row.target)), row)
-    return tuple(map(_arrow, list(requests.values())[-ARROWS_MAX:]))
+    return tuple(map(_arrow_for_row, list(requests.values())[-ARROWS_MAX:]))
 
 
-def _joins_nodes(row: SequenceRow) -> bool:
+def _is_between_two_nodes(row: SequenceRow) -> bool:
     return row.source != row.target and CLIENT not in (row.source, row.target)
 
 
-def _arrow(row: SequenceRow) -> ShownArrow:
+def _arrow_for_row(row: SequenceRow) -> MessageArrow:
     label = next((label for label in row.labels if len(label) <= 8), row.labels[-1])
-    return ShownArrow(row.source, row.target, label, row.role, row.lost, row.shape == "reply")
+    return MessageArrow(row.source, row.target, label, row.role, row.lost, row.shape == "reply")

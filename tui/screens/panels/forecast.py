@@ -15,7 +15,7 @@ from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
 from cluster.values.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
-from tui.status.health.findings import assess
+from tui.status.health.findings import assess_health
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import (
     common_ring,
@@ -26,14 +26,14 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
 from tui.view.format import counted, duration, joined
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import Belief, NodeView
 
 _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
 """The short form of a remedy, which can contain a command and must not be cut off."""
 
 
-def profile_of(scene: Scene) -> Config | None:
+def reported_config(scene: Scene) -> Config | None:
     """Return the configuration profile that the nodes report."""
     names = [node.profile for node in scene.view.nodes.values() if node.profile]
     for known, config in PROFILES.items():
@@ -87,10 +87,10 @@ class Forecast(Struct, frozen=True):
         return f"{self.when}: {self.what}"
 
 
-_FORECASTS: Final[Memo[list[Forecast]]] = Memo(2)
+_FORECASTS: Final[IdentityCache[list[Forecast]]] = IdentityCache(2)
 
 
-class _Leaving(NamedTuple):
+class _PendingRemoval(NamedTuple):
     """A dead node that is about to leave a ring."""
 
     name: NodeId
@@ -100,7 +100,7 @@ class _Leaving(NamedTuple):
     """Number of the node's replicas that other nodes take over."""
 
 
-class _Accused(NamedTuple):
+class _SuspectedNode(NamedTuple):
     """A running node that is suspected, with the start and the deadline of the suspicion."""
 
     name: NodeId
@@ -108,18 +108,18 @@ class _Accused(NamedTuple):
     at: int
 
 
-def forecasts(scene: Scene) -> list[Forecast]:
+def upcoming_events(scene: Scene) -> list[Forecast]:
     """Return the expected events, soonest first. Events without a time come last."""
     key = scene.now, scene.can_inject_faults, scene.takes_keys
-    return list(_FORECASTS.get(scene.view, key, lambda: _forecasts(scene)))
+    return list(_FORECASTS.get(scene.view, key, lambda: _compute_forecasts(scene)))
 
 
-def _forecasts(scene: Scene) -> list[Forecast]:
+def _compute_forecasts(scene: Scene) -> list[Forecast]:
     view, now = scene.view, scene.now
     membership = agreement(view, now)
     due = [
-        *_network_faults(scene),
-        *_death_deadlines(scene, membership),
+        *_network_fault_forecasts(scene),
+        *_death_forecasts(scene, membership),
         *_ring_removals(scene, membership),
         *_failover_forecasts(scene),
     ]
@@ -131,7 +131,7 @@ def _forecasts(scene: Scene) -> list[Forecast]:
         ]
     elif membership.sides and architecture_of(view) == "masterless":
         both = "both" if len(membership.sides) == 2 else "all"
-        condition = SAME_SECRET if assess(view, now).alarm("secrets-differ") else RECONNECTED
+        condition = SAME_SECRET if assess_health(view, now).alarm("secrets-differ") else RECONNECTED
         due.append(
             (now + _UNSCHEDULED_US, Forecast(condition, f"{both} sides exchange their writes"))
         )
@@ -156,7 +156,7 @@ def _forecasts(scene: Scene) -> list[Forecast]:
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
 
 
-def _network_faults(scene: Scene) -> list[tuple[int, Forecast]]:
+def _network_fault_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
     """Return forecast entries for injected packet loss and delays. These faults last until an
     operator stops them.
     """
@@ -258,13 +258,13 @@ def _side_of(membership: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeI
     return next((side for side in membership.network_groups if {*accusers} <= {*side}), accusers)
 
 
-def _death_deadlines(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _death_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when each suspected node will be declared dead. If the node is still running, also
     name the nodes that will declare it dead.
     """
     now = scene.now
     due: list[tuple[int, Forecast]] = []
-    accused: dict[tuple[NodeId, ...], list[_Accused]] = {}
+    accused: dict[tuple[NodeId, ...], list[_SuspectedNode]] = {}
     for name in membership.subjects:
         beliefs = _beliefs(scene, membership, name).values()
         suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
@@ -272,11 +272,11 @@ def _death_deadlines(scene: Scene, membership: Agreement) -> list[tuple[int, For
             continue
         first = min(suspected, key=lambda belief: belief.deadline)
         if by := membership.suspicions.get(name):
-            item = _Accused(name, first.since, first.deadline)
+            item = _SuspectedNode(name, first.since, first.deadline)
             accused.setdefault(_side_of(membership, by), []).append(item)
             continue
         event = f"{name} is declared dead, unless it responds"
-        timed = _timed(now, first.since, first.deadline, event)
+        timed = _countdown_forecast(now, first.since, first.deadline, event)
         due.append((first.deadline, replace(timed, stage="dead", nodes=(name,))))
     for by, names in accused.items():
         soonest = min(names, key=lambda item: item.at)
@@ -284,7 +284,7 @@ def _death_deadlines(scene: Scene, membership: Agreement) -> list[tuple[int, For
         answer = "it responds" if len(names) == 1 else "they respond"
         subject = joined([item.name for item in names])
         event = f"{joined(by)} {verb} {subject} dead, unless {answer}"
-        timed = _timed(now, soonest.since, soonest.at, event)
+        timed = _countdown_forecast(now, soonest.since, soonest.at, event)
         short, subjects = f"{joined(by)} {verb} {subject} dead", tuple(item.name for item in names)
         due.append((soonest.at, replace(timed, short=short, stage="dead", nodes=subjects)))
     return due
@@ -294,10 +294,10 @@ def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forec
     """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
     all nodes of the other side together.
     """
-    config, kind = profile_of(scene), architecture_of(scene.view)
+    config, kind = reported_config(scene), architecture_of(scene.view)
     if config is None or config.profile == "lesson" or kind in ("single", "primary"):
         return []  # These architectures have no replicas to rebuild.
-    leaving: dict[tuple[NodeId, ...], list[_Leaving]] = {}
+    leaving: dict[tuple[NodeId, ...], list[_PendingRemoval]] = {}
     """The departing nodes, by the group whose ring they leave."""
     half_gone = False
     for name in membership.subjects:
@@ -310,10 +310,10 @@ def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forec
         if not any(_sees_majority(scene, membership, observer) for observer in dead):
             half_gone = True
             continue
-        copies = _replicas_to_rebuild(scene, name, side) if kind == "masterless" else 0
+        copies = _count_replicas_to_rebuild(scene, name, side) if kind == "masterless" else 0
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
-        leaving.setdefault(group, []).append(_Leaving(name, since, at, copies))
+        leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
     due = [_removal_forecast(scene, membership, whose, gone) for whose, gone in leaving.items()]
     if half_gone and not membership.network_groups:
         due.append(
@@ -356,7 +356,7 @@ def _hints_delivered(scene: Scene, membership: Agreement) -> list[tuple[int, For
     for name in list(waiting):
         if membership.suspicions.get(name):
             across[name] = across.get(name, 0) + waiting.pop(name)
-        elif _takes_hints(scene, membership, name):
+        elif _can_receive_hints(scene, membership, name):
             full = refuses_writes(scene.view.nodes[name], scene.now)
             (refused if full else deliverable)[name] = waiting.pop(name)
     due = [_hint_destination(scene, membership, target, count) for target, count in waiting.items()]
@@ -374,7 +374,7 @@ def _hints_delivered(scene: Scene, membership: Agreement) -> list[tuple[int, For
     return due
 
 
-def _takes_hints(scene: Scene, membership: Agreement, name: NodeId) -> bool:
+def _can_receive_hints(scene: Scene, membership: Agreement, name: NodeId) -> bool:
     """Return whether a node is alive and can therefore receive the hints that other nodes have
     stored for it.
     """
@@ -383,10 +383,12 @@ def _takes_hints(scene: Scene, membership: Agreement, name: NodeId) -> bool:
     return node is not None and is_live(node, scene.now) and alive
 
 
-def _timed(now: int, since: int, at: int, event: str) -> Forecast:
+def _countdown_forecast(now: int, started_at: int, at: int, event: str) -> Forecast:
     if at <= now:
         return Forecast("any moment now", event, 0.0)
-    return Forecast(f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - since)))
+    return Forecast(
+        f"in {duration(at - now)}", event, min(1.0, (at - now) / max(1, at - started_at))
+    )
 
 
 def _hint_destination(
@@ -404,7 +406,7 @@ def _hint_destination(
     )
 
 
-def _replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...]) -> int:
+def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...]) -> int:
     """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
 
     In a network split, `excluded` lists the nodes on the side that removes the node. If that side
@@ -420,14 +422,17 @@ def _replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...
 
 
 def _removal_forecast(
-    scene: Scene, membership: Agreement, dead_nodes: tuple[NodeId, ...], gone: list[_Leaving]
+    scene: Scene,
+    membership: Agreement,
+    dead_nodes: tuple[NodeId, ...],
+    removals: list[_PendingRemoval],
 ) -> tuple[int, Forecast]:
     """Return the forecast for removing a group of dead nodes from the ring. The forecast gives the
     time and says where their replicas will be rebuilt.
     """
-    names, at = [item.name for item in gone], min(item.at for item in gone)
-    count = sum(item.copies for item in gone)
-    replicas, one = counted(count, "replica"), len(gone) == 1
+    names, at = [item.name for item in removals], min(item.at for item in removals)
+    count = sum(item.copies for item in removals)
+    replicas, one = counted(count, "replica"), len(removals) == 1
     event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
     if membership.network_groups:
         event = short = f"{event} of {joined(dead_nodes)}"
@@ -447,5 +452,5 @@ def _removal_forecast(
             # In a large cluster, only some of the live nodes receive a replica.
             targets = joined(live) if len(live) <= 5 else "other nodes"
             event, short = f"{event}, and {rebuilt} on {targets}", f"{event}, and {rebuilt}"
-    due = _timed(scene.now, min(item.since for item in gone), at, event)
+    due = _countdown_forecast(scene.now, min(item.since for item in removals), at, event)
     return at, replace(due, short=short, stage="rebuilt", nodes=tuple(names))

@@ -53,22 +53,22 @@ def finding_target(finding: Finding, view: ClusterView) -> Jump:
     """
     node = next((name for name in finding.nodes if name in view.nodes), None)
     named = next((screen for screen in SCREENS if screen == finding.link), None)
-    return _target(named or _SCREEN_OF.get(finding.code), node, view)
+    return _link_to_screen(named or _SCREEN_OF.get(finding.code), node, view)
 
 
-def _target(screen: ScreenName | None, node: NodeId | None, view: ClusterView) -> Jump:
+def _link_to_screen(screen: ScreenName | None, node: NodeId | None, view: ClusterView) -> Jump:
     if screen is None or (screen == "recovery" and not view.incidents):
         screen = "home" if node is None else "node"
     return Jump(screen, node=node)
 
 
-def line_links(
+def status_line_links(
     line: StatusLine, width: int, view: ClusterView, screen: ScreenName | None = None
 ) -> list[LinkedPart]:
     """Return the clickable parts of a status line that is shortened to `width`. If the line reports
     no problems, its links lead to `screen`.
     """
-    text, spans = line.within(width), line.spans_within(width)
+    text, spans = line.text_for_width(width), line.spans_for_width(width)
     if not spans:
         return text_links(text, view, screen)
     return [
@@ -83,7 +83,7 @@ def text_links(text: str, view: ClusterView, screen: ScreenName | None) -> list[
     the text mentions.
     """
     node = next((NodeId(word) for word in NAME.findall(text) if word in view.nodes), None)
-    return _links(text, 0, view, _target(screen, node, view))
+    return _links(text, 0, view, _link_to_screen(screen, node, view))
 
 
 def _links(text: str, offset: int, view: ClusterView, target: Jump) -> list[LinkedPart]:

@@ -38,16 +38,16 @@ class NodeGroups(Struct, frozen=True):
     rows: tuple[tuple[NodeId, ...], ...]
 
 
-def node_groups(
+def group_nodes_to_fit(
     names: list[NodeId], observers: list[NodeId], columns: int, rows: int
 ) -> NodeGroups:
     """Group adjacent nodes so that the matrix has at most `columns` columns and `rows` rows. Only
     the last group can be smaller.
     """
-    return NodeGroups(_grouped(names, columns), _grouped(observers, rows))
+    return NodeGroups(_chunk_node_names(names, columns), _chunk_node_names(observers, rows))
 
 
-def _grouped(names: list[NodeId], groups_max: int) -> tuple[tuple[NodeId, ...], ...]:
+def _chunk_node_names(names: list[NodeId], groups_max: int) -> tuple[tuple[NodeId, ...], ...]:
     needed = -(-len(names) // max(1, groups_max))
     size = next((size for size in _ROUND_SIZES if size >= needed), needed)
     return tuple(tuple(names[i : i + size]) for i in range(0, len(names), size))
@@ -63,8 +63,8 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
             frame.runs(box.x, box.y, not_alive(membership, box.width))
         return
     names, observers = list(scene.view.nodes), list(membership.observers)
-    groups = node_groups(names, observers, columns, box.height - _TEXT_ROWS)
-    frame.text(box.x, box.y, first_fitting(_scale(scene, groups), box.width), "muted")
+    groups = group_nodes_to_fit(names, observers, columns, box.height - _TEXT_ROWS)
+    frame.text(box.x, box.y, first_fitting(_group_size_captions(scene, groups), box.width), "muted")
     x, step = box.x + _LABEL_WIDTH, min(2, columns // len(groups.columns))
     right = x + step * len(groups.columns) + _LAG_WIDTH
     for column in range(0, len(groups.columns), 10 // step):
@@ -92,7 +92,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
     frame.runs(box.x, y + 1, not_alive(membership, box.width))
 
 
-def _scale(scene: Scene, groups: NodeGroups) -> list[str]:
+def _group_size_captions(scene: Scene, groups: NodeGroups) -> list[str]:
     """Return a caption that says how many nodes share each row and column, in several lengths."""
     nodes, views = counted(len(groups.columns[0]), "node"), counted(len(groups.rows[0]), "view")
     scale = f"{nodes} per column, {views} per row"
@@ -104,26 +104,26 @@ def _scale(scene: Scene, groups: NodeGroups) -> list[str]:
 def _paint_cells(
     frame: Frame,
     scene: Scene,
-    first: Box,
-    row: tuple[NodeId, ...],
+    first_cell: Box,
+    row_nodes: tuple[NodeId, ...],
     groups: NodeGroups,
     membership: Agreement,
 ) -> None:
     glyphs = SETS[scene.glyphs]
     differing = {
         name
-        for observer in row
+        for observer in row_nodes
         if not membership.network_groups or membership.stale_since(observer)
         for name in membership.differing.get(observer, ())
     }
     for column, members in enumerate(groups.columns):
-        state = _worst_state(scene, row, members)
+        state = _worst_state(scene, row_nodes, members)
         symbol, role = (glyphs.joining, "joining") if state is None else state_glyph(glyphs, state)
         if state is MemberState.ALIVE and not differing.isdisjoint(members):
             symbol, role = glyphs.differs, "warn"
         filled = role in ("suspect", "dead")
-        x, text = first.x + column * first.width, symbol.ljust(first.width)
-        frame.text(x, first.y, text, "badge" if filled else role, bg=role if filled else "")
+        x, text = first_cell.x + column * first_cell.width, symbol.ljust(first_cell.width)
+        frame.text(x, first_cell.y, text, "badge" if filled else role, bg=role if filled else "")
 
 
 def _worst_state(

@@ -11,14 +11,14 @@ from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
-from tui.screens.panels.members_table import followed_master
+from tui.screens.panels.members_table import followed_master_cell
 from tui.screens.panels.parts import paint_master_mark, state_glyph
-from tui.status.state.agreement import Agreement, agreement, differs
+from tui.status.state.agreement import Agreement, agreement, disagrees_with_majority
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
-from tui.status.state.member_views import matching_views, seen_alive_by
+from tui.status.state.member_views import count_matching_views, seen_alive_by
 from tui.status.state.system import engine_info, has_suspect_state
-from tui.view.format import cut_name, listed, short_names
+from tui.view.format import abbreviate_name, abbreviate_names, listed
 from tui.view.model import NodeView
 from tui.view.text_width import clip, clip_end, text_width
 
@@ -63,20 +63,20 @@ def node_labels(scene: Scene, width: int) -> dict[str, str]:
     hostless = {name.partition("@")[0] for name in names}
     if len(hostless) == len(names):
         width = min(width, max(map(text_width, hostless), default=width))
-    short = short_names(names, width)
+    short = abbreviate_names(names, width)
     if width <= 3 and (not short or any("…" in label for label in short.values())):
         return {
             name: clip_end(name.partition("@")[0].lstrip(ascii_letters), width) or clip(name, width)
             for name in names
         }
-    return short or {name: cut_name(name, width) for name in names}
+    return short or {name: abbreviate_name(name, width) for name in names}
 
 
 def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the matrix. If a tile for each pair of nodes doesn't fit, neighbouring nodes share cells."""
     membership = agreement(scene.view, scene.now)
-    grid = _grid(scene, box.inset(2, 1))
-    status, role = _status(scene, membership)
+    grid = _fit_matrix_geometry(scene, box.inset(2, 1))
+    status, role = _agreement_status(scene, membership)
     inner = paint_panel(
         frame,
         box,
@@ -98,7 +98,7 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     _paint_totals(frame, scene, grid, membership)
 
 
-def _grid(scene: Scene, box: Box) -> _Grid | None:
+def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
     count = len(scene.view.nodes)
     if not count or box.height - 2 < count:
         return None
@@ -121,14 +121,14 @@ def _grid(scene: Scene, box: Box) -> _Grid | None:
     )
 
 
-def _status(scene: Scene, membership: Agreement) -> tuple[list[str], str]:
+def _agreement_status(scene: Scene, membership: Agreement) -> tuple[list[str], str]:
     if membership.sides:
         sides = " | ".join(listed(side, 4) for side in membership.sides)
         return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
     count = len(membership.observers)
     if count < 2:
         return (["only one view"], "muted") if count else (["no node reports"], "warn")
-    largest = 1 + max(matching_views(scene.view, membership).values())
+    largest = 1 + max(count_matching_views(scene.view, membership).values())
     if largest == count:
         return [f"{SETS[scene.glyphs].yes} all {count} views agree"], "good"
     return [f"{largest} of {count} views agree" if largest > 1 else "all views differ"], "warn"
@@ -199,14 +199,14 @@ def _paint_row(
     frame.text(x, middle, label, role, bold=True)
     if grid.follows_x:
         paint_master_mark(frame, scene, grid.left, middle, node)
-        master, role = followed_master(scene, node)
+        master, role = followed_master_cell(scene, node)
         frame.text(grid.follows_x, middle, fit(master, _FOLLOWS_WIDTH), role)
     for column, other in enumerate(scene.view.nodes):
         tile = _tile(scene, node, other, membership)
         _paint_tile(frame, scene, grid, grid.tiles_x + column * grid.step_x, y, tile)
     others = len(membership.observers) - 1
     if reporting and others:
-        matching = matching_views(scene.view, membership)[node.name]
+        matching = count_matching_views(scene.view, membership)[node.name]
         text = f"{matching} of {others}" if grid.roomy else f"{matching}/{others}"
         frame.right(grid.right, middle, text, "" if matching == others else "warn")
     elif reporting:
@@ -223,7 +223,7 @@ def _tile(scene: Scene, node: NodeView, other: NodeId, membership: Agreement) ->
     if node.name not in membership.observers:
         symbol = glyphs.left if has_left(node, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
-    odd = differs(node, membership.seen_by(node.name)[other])
+    odd = disagrees_with_majority(node, membership.seen_by(node.name)[other])
     belief = node.opinions.get(other)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)

@@ -26,7 +26,7 @@ from tui.scene import Scene
 from tui.screens.panels.parts import paint_master_mark, state_glyph
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import master_label_of
-from tui.status.state.agreement import Agreement, agreement, is_live, watched
+from tui.status.state.agreement import Agreement, agreement, is_live, is_node_monitored
 from tui.status.state.coverage import (
     NodeState,
     common_ring,
@@ -36,7 +36,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
-from tui.view.format import age, short_names, short_number
+from tui.view.format import abbreviate_names, age, short_number
 from tui.view.model import NodeView
 from tui.view.series import common_scale, mean, node_series, operations, recent, slowest_us
 from tui.view.text_width import clip_end, text_width
@@ -73,8 +73,8 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
     states = {name: state_of(node, membership, scene.now) for name, node in view.nodes.items()}
     ring = common_ring(view.nodes, scene.now)
     partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
-    short = short_names(view.nodes, name_width)
-    labels = {name: short.get(name) or _elide(name, name_width) for name in view.nodes}
+    short = abbreviate_names(view.nodes, name_width)
+    labels = {name: short.get(name) or _truncate_start(name, name_width) for name in view.nodes}
     replicas = replicas_per_member(ring) if ring and partitioned else {}
     has_masters = architecture_of(view) != "masterless" or any(
         node.followed_master.leads or node.followed_master.master for node in view.nodes.values()
@@ -83,11 +83,11 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
     return Members(scene, membership, states, replicas, labels, longest, has_masters)
 
 
-def _elide(name: str, width: int) -> str:
+def _truncate_start(name: str, width: int) -> str:
     return name if text_width(name) <= width else f"…{clip_end(name, width - 1)}"
 
 
-def followed_master(scene: Scene, node: NodeView) -> tuple[str, str]:
+def followed_master_cell(scene: Scene, node: NodeView) -> tuple[str, str]:
     """Return a table cell that names a node's current master and election term. The result is the
     text and its colour role.
     """
@@ -125,7 +125,7 @@ def paint_row_background(frame: Frame, members: Members, name: NodeId, row: Box)
     frame.hit(*row, name)
 
 
-def paint_name(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> None:
+def paint_node_name(frame: Frame, members: Members, name: NodeId, x: int, y: int) -> None:
     if name == members.scene.selected:
         frame.text(x - 1, y, SETS[members.scene.glyphs].here, "selection", bold=True)
         frame.text(x, y, members.labels[name], "badge", bg="selection", bold=True)
@@ -150,7 +150,7 @@ def _observer_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, 
     If `named` is true, a heading is the node's short name if all names have one. Otherwise it is
     the number in the node's name or, if the names have no distinct numbers, the node's position.
     """
-    short = short_names(names, 3) if named else {}
+    short = abbreviate_names(names, 3) if named else {}
     if short and all("…" not in label for label in short.values()):
         return tuple(short.values())
     digits = [_LAST_NUMBER.search(name.partition("@")[0]) for name in names]
@@ -178,7 +178,7 @@ def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeV
     return marks[:-1]
 
 
-def _trusted_by(members: Members, node: NodeView) -> StyledText:
+def _seen_alive_by_cell(members: Members, node: NodeView) -> StyledText:
     subject = members.membership.subjects[node.name]
     text = f"{subject.observers - subject.accusers} of {subject.observers}"
     if not subject.observers or has_left(node, members.membership):
@@ -186,21 +186,21 @@ def _trusted_by(members: Members, node: NodeView) -> StyledText:
     return [(text, "suspect" if subject.accusers else "")]
 
 
-def _master(members: Members, node: NodeView) -> StyledText:
-    return [followed_master(members.scene, node)]
+def _master_cell(members: Members, node: NodeView) -> StyledText:
+    return [followed_master_cell(members.scene, node)]
 
 
-def _replicas(members: Members, node: NodeView) -> StyledText:
+def _replica_count_cell(members: Members, node: NodeView) -> StyledText:
     state = members.states[node.name]
     return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.role)]
 
 
-def _reported(value: Callable[[NodeView], int], role: str) -> Callable[..., StyledText]:
+def _make_count_formatter(value: Callable[[NodeView], int], role: str) -> Callable[..., StyledText]:
     """Return a function that formats a node's reported count as a table cell. A count above zero
     gets the colour `role`.
     """
 
-    def cell(members: Members, node: NodeView) -> StyledText:
+    def format_count_cell(members: Members, node: NodeView) -> StyledText:
         if not is_live(node, members.scene.now):
             return [("–", "faint")]
         count = value(node)
@@ -208,10 +208,10 @@ def _reported(value: Callable[[NodeView], int], role: str) -> Callable[..., Styl
             (f"{count:,}" if count < 100_000 else short_number(count), role if count else "faint")
         ]
 
-    return cell
+    return format_count_cell
 
 
-def _last_heard(members: Members, node: NodeView) -> StyledText:
+def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
     view, now = members.scene.view, members.scene.now
     heard = [
         view.nodes[name].last_contact.get(node.name, 0) for name in members.membership.observers
@@ -222,13 +222,13 @@ def _last_heard(members: Members, node: NodeView) -> StyledText:
     return [(age(now - last) if last else "–", "warn" if late else "")]
 
 
-def _p99(members: Members, node: NodeView) -> StyledText:
+def _p99_latency_cell(members: Members, node: NodeView) -> StyledText:
     samples = recent(node, members.scene.now) if is_live(node, members.scene.now) else []
     slowest = max(map(slowest_us, samples), default=0)
     return [(short_number(slowest / 1000), "")] if slowest else [("–", "faint")]
 
 
-def _columns(members: Members, width: int) -> Iterator[_Column]:
+def _applicable_columns(members: Members, width: int) -> Iterator[_Column]:
     """Yield the columns that apply to this cluster, the most important first."""
     view = members.scene.view
     count, kind = len(view.nodes), architecture_of(view)
@@ -238,21 +238,21 @@ def _columns(members: Members, width: int) -> Iterator[_Column]:
         lead = "seen by " * is_external
         yield _Column(lead + title, partial(_views, headings, " " * len(lead)), "matrix", False)
     elif count > 1:
-        yield _Column("seen alive by", _trusted_by, "matrix")
+        yield _Column("seen alive by", _seen_alive_by_cell, "matrix")
     if members.has_masters:
-        yield _Column("master", _master, None, False)
+        yield _Column("master", _master_cell, None, False)
     if members.replicas and engine_info(view) is None:
-        yield _Column("replicas", _replicas, "ring")
+        yield _Column("replicas", _replica_count_cell, "ring")
     if reports(view, "hints") and kind == "masterless":
-        yield _Column("hints", _reported(hint_count, "warn"), "node")
+        yield _Column("hints", _make_count_formatter(hint_count, "warn"), "node")
     if reports(view, "hints") and kind == "primary":
-        yield _Column("queue", _reported(lambda node: node.queue, "warn"), "node")
+        yield _Column("queue", _make_count_formatter(lambda node: node.queue, "warn"), "node")
     if reports(view, "keys"):
-        yield _Column("   keys", _reported(lambda node: node.keys, ""))
+        yield _Column("   keys", _make_count_formatter(lambda node: node.keys, ""))
     if reports(view, "heard"):
-        yield _Column("last heard", _last_heard)
+        yield _Column("last heard", _last_heard_cell)
     if reports(view, "latencies"):
-        yield _Column("p99 ms", _p99)
+        yield _Column("p99 ms", _p99_latency_cell)
 
 
 def _width_of(text: StyledText) -> int:
@@ -267,7 +267,7 @@ def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
     frame.text(box.x, box.y, "node", "faint")
     frame.text(x, box.y, "state", "faint")
     for y, node in enumerate(nodes, box.y + 1):
-        paint_name(frame, members, node.name, box.x, y)
+        paint_node_name(frame, members, node.name, box.x, y)
         paint_master_mark(frame, scene, box.x + members.name_width + 1, y, node)
         frame.runs(x, y, state_label(members, node.name))
     x += (
@@ -278,7 +278,7 @@ def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
         + 1
     )
     reserved = _HISTORY_MIN if engine_info(scene.view) is None else _DETAILS_MIN
-    for index, column in enumerate(_columns(members, box.width)):
+    for index, column in enumerate(_applicable_columns(members, box.width)):
         cells = [column.cell(members, node) for node in nodes]
         width = max(len(column.title), *map(_width_of, cells))
         if x + width + (_GAP + reserved if index else 0) > box.right:
@@ -318,14 +318,14 @@ def paint_history(
     if engine is not None:
         titles = (f"reported by {engine.engine}", "details")
         for y, node in enumerate(nodes, box.y):
-            frame.text(box.x, y, _fitting_details(scene, node, box.width), "muted")
+            frame.text(box.x, y, _join_details_to_fit(scene, node, box.width), "muted")
     elif architecture_of(scene.view) in _ELECTED:
         titles = (f"acted as master, last {span_s} s", "acted as master", "as master")
-        _paint_terms(frame, scene, box, nodes, span_s * 1_000_000)
+        _paint_master_terms(frame, scene, box, nodes, span_s * 1_000_000)
     else:
         titles = (f"ops/s, last {span_s} s", "ops/s")
         unit = "/s" if title_row is None else ""
-        _paint_operations(frame, scene, box, nodes, span_s * 1_000_000, unit)
+        _paint_rate_sparklines(frame, scene, box, nodes, span_s * 1_000_000, unit)
     if title_row is not None:
         frame.text(box.x, title_row, first_fitting(titles, box.width), "faint")
 
@@ -340,7 +340,7 @@ def _rate(scene: Scene, node: NodeView) -> str:
     return short_number(mean([operations(sample) for sample in samples])) if samples else ""
 
 
-def _paint_operations(
+def _paint_rate_sparklines(
     frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int, unit: str
 ) -> None:
     """Draw a sparkline and the current rate for each node. The sparklines share one scale."""
@@ -352,7 +352,7 @@ def _paint_operations(
     histories = [node_series(node, scene.now, columns, operations, span_us) for node in nodes]
     top = common_scale(histories)
     for y, (node, rate, history) in enumerate(zip(nodes, rates, histories, strict=True), box.y):
-        if not watched(scene.view, node.name):
+        if not is_node_monitored(scene.view, node.name):
             frame.text(box.x, y, first_fitting(("not sampled",), box.width), "faint")
             continue
         paint_spark(
@@ -361,7 +361,7 @@ def _paint_operations(
         frame.right(box.right, y, f"{rate}{unit}" if rate else "–", "" if rate else "faint")
 
 
-def _paint_terms(
+def _paint_master_terms(
     frame: Frame, scene: Scene, box: Box, nodes: Sequence[NodeView], span_us: int
 ) -> None:
     """Draw when each node acted as master. Periods with two simultaneous masters are drawn as full
@@ -401,7 +401,7 @@ def node_details(scene: Scene, node: NodeView) -> list[str]:
     return details
 
 
-def _fitting_details(scene: Scene, node: NodeView, width: int) -> str:
+def _join_details_to_fit(scene: Scene, node: NodeView, width: int) -> str:
     text = ""
     for detail in node_details(scene, node):
         text = first_fitting((f"{text}  {detail}" if text else detail, text), width)

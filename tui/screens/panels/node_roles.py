@@ -7,11 +7,11 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
+    choose_visible_nodes,
     has_masters,
     master_term,
     node_labels,
     ring_state,
-    rows_to_show,
 )
 from tui.status.state.agreement import is_live
 from tui.view.format import counted, joined
@@ -24,7 +24,7 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
     state, led = ring_state(scene), has_masters(scene)
     title = "Roles" if led else "Links"
     inner = paint_panel(frame, box, title, subtitle="as each node reports them")
-    names = rows_to_show(scene, list(state.states), inner.height, ())
+    names = choose_visible_nodes(scene, list(state.states), inner.height, ())
     labels = node_labels(tuple(state.states), max(5, inner.width // 3))
     label_width = max((len(labels[name]) for name in names), default=0)
     word_width = max((len(state.states[name].label) for name in names), default=0)

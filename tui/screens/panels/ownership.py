@@ -21,12 +21,12 @@ from tui.scene import Scene
 from tui.screens.panels.node_roles import paint_roles_panel
 from tui.screens.panels.ring_state import (
     RingState,
-    key_location,
+    choose_visible_nodes,
+    followed_key_location,
     node_labels,
     ring_state,
-    rows_to_show,
 )
-from tui.status.state.placement import Location, partitions_by_node, partitions_led
+from tui.status.state.placement import Location, partitions_by_node, primary_partitions_by_node
 from tui.view.format import counted
 from tui.view.text_width import text_width
 
@@ -62,18 +62,18 @@ class _Grid(NamedTuple):
     """Width of one column."""
 
     @property
-    def columns(self) -> int:
+    def column_count(self) -> int:
         return -(-self.partitions // self.per_column)
 
     @property
-    def right(self) -> int:
-        return self.left + self.columns * self.cells
+    def right_edge_x(self) -> int:
+        return self.left + self.column_count * self.cells
 
-    def x(self, partition: int) -> int:
+    def partition_x(self, partition: int) -> int:
         return self.left + partition // self.per_column * self.cells
 
 
-def ownership_size(scene: Scene) -> tuple[int, int]:
+def ownership_panel_size(scene: Scene) -> tuple[int, int]:
     """Return the width and height of a panel that shows every partition and every node."""
     state = ring_state(scene)
     if state.table is None:
@@ -85,7 +85,7 @@ def ownership_size(scene: Scene) -> tuple[int, int]:
 
 def paint_ownership_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the Ownership table, or the role of each node if the cluster has no partitions."""
-    paint_ownership(frame, scene, box, key_location(scene))
+    paint_ownership(frame, scene, box, followed_key_location(scene))
 
 
 def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | None) -> None:
@@ -115,9 +115,9 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     if height < 2 or room < 8 or min(box.x, box.y) < 0:
         return
     members = [name for name in state.states if name in labels]
-    names = rows_to_show(scene, members, height - 1, marked.replicas if marked else ())
+    names = choose_visible_nodes(scene, members, height - 1, marked.replicas if marked else ())
     rows = tuple(_row(scene, state, ring, name, labels[name]) for name in names)
-    notes = _notes(ring, grid, len(members) - len(names))
+    notes = _caption_variants(ring, grid, len(members) - len(names))
     partition = marked.partition if marked else None
     table = _draw_table(grid, rows, partition, notes, scene.glyphs, width, height)
     frame.paste(table, box.x + 2, box.y + 1)
@@ -127,19 +127,19 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
 
 def _row(scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str) -> _Row:
     node, owned = scene.view.nodes.get(name), partitions_by_node(ring)[name]
-    copied = owned - partitions_led(ring)[name] if ring.led else frozenset[int]()
+    copied = owned - primary_partitions_by_node(ring)[name] if ring.led else frozenset[int]()
     filling = frozenset(node.receiving_partitions if node else ())
     return _Row(name, label, state.conditions[name], name == scene.selected, owned, copied, filling)
 
 
-def _replica_mark(glyphs: GlyphSet) -> str:
+def _replica_symbol(glyphs: GlyphSet) -> str:
     return "=" if glyphs == "ascii" else "□"
 
 
 def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, str]]]:
     entries: list[tuple[str, str, str]] = []
     if ring.led:
-        entries += [("■", "band", "master"), (_replica_mark(scene.glyphs), "band", "replica")]
+        entries += [("■", "band", "master"), (_replica_symbol(scene.glyphs), "band", "replica")]
     if grid.per_column > 1:
         entries.append((_PARTIAL, "band", "part of the column"))
     if any(node.receiving_partitions for node in scene.view.nodes.values()):
@@ -147,7 +147,7 @@ def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, 
     return [[(mark, role), (f" {text}", "muted")] for mark, role, text in entries]
 
 
-def _notes(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
+def _caption_variants(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
     """Return the caption below the table, in several lengths."""
     if hidden:
         more = counted(hidden, "more node")
@@ -161,19 +161,19 @@ def _notes(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, ...]:
     )
 
 
-def _mark(row: _Row, run: Collection[int], glyphs: GlyphSet) -> tuple[str, str]:
+def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) -> tuple[str, str]:
     """Return the symbol and the colour role that show whether a node stores a range of partitions."""
-    owned = row.owned.intersection(run)
+    owned = row.owned.intersection(partitions)
     if not owned:
         return "." if glyphs == "ascii" else "·", "border"
     role = "selection" if row.selected and row.condition == "up" else _ROLES[row.condition]
-    if len(owned) < len(run) or 0 < len(owned & row.copied) < len(owned):
+    if len(owned) < len(partitions) or 0 < len(owned & row.copied) < len(owned):
         return _PARTIAL, role
     if row.condition == "down":
         return SETS[glyphs].dead, role
     if not owned.isdisjoint(row.filling):
-        return "~" if glyphs == "ascii" and len(run) > 1 else SETS[glyphs].joining, "warn"
-    return _replica_mark(glyphs) if owned <= row.copied else "■", role
+        return "~" if glyphs == "ascii" and len(partitions) > 1 else SETS[glyphs].joining, "warn"
+    return _replica_symbol(glyphs) if owned <= row.copied else "■", role
 
 
 @lru_cache(maxsize=4)
@@ -187,13 +187,13 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
             frame.text(0, y, row.label, role, bold=True)
         for start in range(0, grid.partitions, grid.per_column):
             run = range(start, min(grid.partitions, start + grid.per_column))
-            frame.text(grid.x(start), y, *_mark(row, run, glyphs))
+            frame.text(grid.partition_x(start), y, *_ownership_symbol(row, run, glyphs))
         if not grid.slots and total:
-            _paint_count(frame, grid.right + 1, y, row, total)
+            _paint_replica_count(frame, grid.right_edge_x + 1, y, row, total)
     return frame
 
 
-def _paint_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
+def _paint_replica_count(frame: Frame, x: int, y: int, row: _Row, total: int) -> None:
     """Draw the number of replicas that a node stores. The wording depends only on the available
     width, so all rows match.
     """
@@ -220,10 +220,10 @@ def _draw_table(
     frame.paste(_draw_marks(grid, rows, glyphs, width), 0, 1)
     if marked is not None:
         for y, row in enumerate(rows, start=1):
-            mark, role = _mark(row, [marked], glyphs)
+            mark, role = _ownership_symbol(row, [marked], glyphs)
             if marked in row.owned and row.condition != "down" and marked not in row.filling:
                 mark, role = KEY_MARK, "accent"
-            frame.text(grid.x(marked), y, mark, role, bg="bar.bg", bold=True)
+            frame.text(grid.partition_x(marked), y, mark, role, bg="bar.bg", bold=True)
     frame.text(grid.left, len(rows) + 1, first_fitting(notes, width - grid.left), "faint")
     return frame
 
@@ -237,6 +237,6 @@ def _paint_scale(frame: Frame, grid: _Grid, marked: int | None) -> None:
     for partition in quarters if marked is None else [marked, *quarters]:
         number = partition * size + (size - 1 if partition == grid.partitions - 1 else 0)
         text = KEY_MARK if partition == marked and grid.slots else str(number)
-        x = min(grid.x(partition), max(grid.left, grid.right - len(text)))
+        x = min(grid.partition_x(partition), max(grid.left, grid.right_edge_x - len(text)))
         if not "".join(frame.chars[0][x - 1 : x + len(text) + 1]).strip():
             frame.text(x, 0, text, "accent" if partition == marked else "faint")

@@ -17,14 +17,14 @@ from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import state_of
-from tui.status.state.masters import mastership
+from tui.status.state.masters import master_status_of
 from tui.view.model import EventLine, NodeView
 
 TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "muted": "muted"}
 
 
 @lru_cache(maxsize=64)
-def _words(filter_text: str) -> tuple[tuple[str, bool], ...]:
+def _parse_filter_terms(filter_text: str) -> tuple[tuple[str, bool], ...]:
     words = [
         (word.removeprefix("!"), not word.startswith("!")) for word in filter_text.lower().split()
     ]
@@ -36,7 +36,7 @@ def matches_filter(filter_text: str, text: str) -> bool:
     if not filter_text:
         return True
     text = text.lower()
-    return all((word in text) == required for word, required in _words(filter_text))
+    return all((word in text) == required for word, required in _parse_filter_terms(filter_text))
 
 
 def filtered_lines(scene: Scene, lines: Iterable[EventLine]) -> list[EventLine]:
@@ -79,7 +79,7 @@ def visible_names(names: list[NodeId], selected: NodeId | None, rows: int) -> li
     return names[start : start + fitting]
 
 
-def rows_around(names: list[NodeId], selected: NodeId | None, rows: int) -> list[NodeId]:
+def names_around_selection(names: list[NodeId], selected: NodeId | None, rows: int) -> list[NodeId]:
     """Return as many consecutive names as fit in `rows`, always including the selected node."""
     at = names.index(selected) if selected is not None and selected in names else 0
     start = max(0, at - rows + 1)
@@ -104,13 +104,13 @@ def paint_master_mark(frame: Frame, scene: Scene, x: int, y: int, node: NodeView
     last reported gets a different symbol.
     """
     glyphs = SETS[scene.glyphs]
-    leads = mastership(scene.view, node, scene.now)
+    leads = master_status_of(scene.view, node, scene.now)
     if leads:
         shape = glyphs.crown if leads == "acting" else glyphs.shadow
         frame.text(x, y, shape, "crown" if leads == "acting" else "muted", bold=True)
 
 
-def jump_to(scene: Scene, line: EventLine) -> Jump:
+def link_for_event_line(scene: Scene, line: EventLine) -> Jump:
     """Return the link for a log line. The link opens the Messages tab at the time of the logged
     event.
     """

@@ -16,8 +16,8 @@ from tui.status.state.coverage import NodeState, StateName, common_ring, node_st
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, fallbacks, locate_key, locate_partition
 from tui.status.state.system import engine_info
-from tui.view.format import short_names
-from tui.view.memo import Memo
+from tui.view.format import abbreviate_names
+from tui.view.memo import IdentityCache
 
 _CONDITIONS: Final[dict[StateName, Condition]] = {
     "alive": "up",
@@ -46,14 +46,14 @@ class RingState(NamedTuple):
     conditions: dict[NodeId, Condition]
 
 
-_STATES: Final = Memo[RingState](2)
+_STATES: Final = IdentityCache[RingState](2)
 
 
 def ring_state(scene: Scene) -> RingState:
-    return _STATES.get(scene.view, scene.now, lambda: _ring_state(scene))
+    return _STATES.get(scene.view, scene.now, lambda: _compute_ring_state(scene))
 
 
-def _ring_state(scene: Scene) -> RingState:
+def _compute_ring_state(scene: Scene) -> RingState:
     view = scene.view
     table = common_ring(view.nodes, scene.now)
     if table is not None and (not table.owners or table.undivided):
@@ -90,7 +90,7 @@ def has_masters(scene: Scene) -> bool:
     )
 
 
-def key_location(scene: Scene) -> Location | None:
+def followed_key_location(scene: Scene) -> Location | None:
     """Return the partition and the replicas of the key that the user follows. Return None if there
     is no such key or no partition table.
     """
@@ -99,18 +99,18 @@ def key_location(scene: Scene) -> Location | None:
     return locate_key(scene.view, table, key) if table is not None and key else None
 
 
-def marked_location(scene: Scene) -> Location | None:
+def highlighted_location(scene: Scene) -> Location | None:
     """Return the location of the partition to highlight. This is the partition selected on the Ring
     tab. If none is selected, it is the partition of the key that the user follows.
     """
     table, partition = ring_state(scene).table, scene.partition
     if table is None or partition is None:
-        return key_location(scene)
+        return followed_key_location(scene)
     return locate_partition(table, partition % table.partitions)
 
 
-def marked_partition(scene: Scene) -> int | None:
-    location = marked_location(scene)
+def highlighted_partition(scene: Scene) -> int | None:
+    location = highlighted_location(scene)
     return None if location is None else location.partition
 
 
@@ -125,7 +125,7 @@ def fallback_nodes(state: RingState, location: Location) -> dict[NodeId, NodeId]
     return dict(zip((n for n in ranked if state.conditions[n] == "up"), down, strict=False))
 
 
-def rows_to_show(
+def choose_visible_nodes(
     scene: Scene, names: list[NodeId], rows: int, preferred: Collection[NodeId]
 ) -> list[NodeId]:
     """Return the nodes to list in a table. If not all fit, one row is left for a note that says so."""
@@ -144,7 +144,7 @@ def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
     """Return unique node labels of at most `width` characters, or the full names if no unique
     abbreviations exist.
     """
-    return short_names(names, width) or {name: name for name in names}
+    return abbreviate_names(names, width) or {name: name for name in names}
 
 
 def shorten(text: str, width: int) -> str:

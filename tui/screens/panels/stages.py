@@ -29,9 +29,9 @@ from tui.status.health.incidents import found_silent
 from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
-from tui.status.text.external_systems import with_advice
+from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import counted, duration, joined
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import NodeView
 
 RECENT_US: Final = 20_000_000
@@ -40,7 +40,7 @@ RECENT_US: Final = 20_000_000
 StageState = Literal["finished", "running", "later", "skipped"]
 
 
-class StageTerms(NamedTuple):
+class StageTexts(NamedTuple):
     title: str
     captions: tuple[str, ...]
     """Variants of a few words about the stage, longest first."""
@@ -49,60 +49,60 @@ class StageTerms(NamedTuple):
 
 
 # fmt: off
-TERMS: Final[dict[StageName, StageTerms]] = {
-    "silent": StageTerms(
+TERMS: Final[dict[StageName, StageTexts]] = {
+    "silent": StageTexts(
         "Silent", ("a probe gets no ack", "no ack"),
         "{node} has stopped responding, but no node suspects it yet. A node is suspected only after "
         "a probe or heartbeat has timed out."),
-    "suspected": StageTerms(
+    "suspected": StageTexts(
         "Suspect", ("other nodes probe it", "others try", "timeout"),
         "{node} is suspected of having failed. It might only be slow, so it has until a timeout to "
         "respond before it is declared dead."),
-    "dead": StageTerms(
+    "dead": StageTexts(
         "Dead", ("gossip spreads it", "gossip"),
         "One node has declared {node} dead. The stage ends when the news has reached every live node "
         "that it can reach."),
-    "promoted": StageTerms(
+    "promoted": StageTexts(
         "Failover", ("a replica takes over", "new master"),
         "A master is unreachable. Its data can't be written until another node has been elected in its place."),
-    "covered": StageTerms(
+    "covered": StageTexts(
         "Reroute", ("clients are redirected", "redirects"),
         "A replica has replaced {node}. The stage ends when every live node sends clients to the new master."),
-    "hints": StageTerms(
+    "hints": StageTexts(
         "Hinted handoff", ("others store its writes", "keep its writes", "store hints"),
         "Fallback nodes store the writes for {node} as hints, so writes still reach a quorum. They "
         "deliver the hints when {node} returns."),
-    "rebuilt": StageTerms(
+    "rebuilt": StageTexts(
         "Re-replicate", ("new replicas are built", "new replicas"),
         "{node} has been removed from the ring. Other nodes copy its partitions from the remaining "
         "replicas, which restores the replication factor."),
-    "back": StageTerms(
+    "back": StageTexts(
         "Rejoin", ("the node returns", "it returns", "returns"),
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "
         "marked it as alive."),
-    "returned": StageTerms(
+    "returned": StageTexts(
         "Catch up", ("it receives its hints", "gets hints", "hints"),
         "{node} receives the hints that other nodes stored for it, and copies the partitions that it lacks."),
-    "trees clean": StageTerms(
+    "trees clean": StageTexts(
         "Anti-entropy", ("replicas are compared", "compare data"),
         "{node} compares Merkle trees with the other replicas of its partitions, and repairs the keys "
         "that differ."),
-    "one view": StageTerms(
+    "one view": StageTexts(
         "Converged", ("all views agree", "views agree", "all agree"),
         "The cluster has converged when all live nodes report the same members and the same data placement."),
 }
-_TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTerms]] = {
-    "silent": StageTerms(
+_TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTexts]] = {
+    "silent": StageTexts(
         "Silent", ("no peer has noticed", "unnoticed"),
         "{node} has stopped responding, but no peer has noticed yet. A peer notices when a connection "
         "closes or a timeout expires."),
-    "dead": StageTerms(
+    "dead": StageTexts(
         "Dead", ("peers detect the failure", "peers detect it", "detected"),
         "The failure of {node} has been detected. The stage ends when every live node has detected it."),
-    "promoted": StageTerms(
+    "promoted": StageTexts(
         "Failover", ("a leader is elected", "election"),
         "The leader is unreachable. Writes fail until another node has been elected in its place."),
-    "covered": StageTerms(
+    "covered": StageTexts(
         "Reroute", ("members follow the leader", "members follow", "follow"),
         "Another node has replaced {node} as leader. The stage ends when every live node follows it."),
 }
@@ -126,10 +126,10 @@ _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "rebuilt": ("partition", "rebuilt"),
     "returned": ("hint", "delivered"),
 }
-_DECLARED: Final = Memo[dict[NodeId, int]](8)
+_DECLARED: Final = IdentityCache[dict[NodeId, int]](8)
 
 
-def shown_incident(scene: Scene) -> Incident | None:
+def displayed_incident(scene: Scene) -> Incident | None:
     """Return the incident to display.
 
     The first choice is the selected node's ongoing incident. The second is the latest ongoing
@@ -165,13 +165,13 @@ def recent_incident(scene: Scene) -> Incident | None:
     """Return the incident to display, but only if it is ongoing or ended recently. Otherwise,
     return None.
     """
-    incident = shown_incident(scene)
+    incident = displayed_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
     return incident
 
 
-def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
+def incident_stage_names(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
     """Return the names of the recovery stages to show for an incident. Stages that this kind of
     cluster can't report are left out.
     """
@@ -192,15 +192,15 @@ def rows_of(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
     )
 
 
-def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
+def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
     """Return the recovery stages to draw, in order. If there is no incident, all stages are
     returned as not started.
     """
-    names = rows_of(scene, incident)
+    names = incident_stage_names(scene, incident)
     if incident is None:
         stages = [IncidentStage(name) for name in names]
     else:
-        advised = with_advice(scene.view, incident)
+        advised = with_operator_advice(scene.view, incident)
         stages = [advised.stage(name) for name in names]
         if incident.fault == "partition" or engine_info(scene.view) is not None:
             stages = [
@@ -211,7 +211,7 @@ def stages_of(scene: Scene, incident: Incident | None) -> list[IncidentStage]:
         return stages
     stages = [stage for stage in stages if stage.began or stage.name not in REQUIRED_FIGURE]
     if architecture in ("failover", "majority"):
-        stages.insert(names.index("dead") + 1, _failover(scene, incident))
+        stages.insert(names.index("dead") + 1, _failover_stage(scene, incident))
     return stages
 
 
@@ -234,7 +234,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     if len(side) < 2 or not others:
         return stage
 
-    def logged_declarations() -> dict[NodeId, int]:
+    def death_log_times() -> dict[NodeId, int]:
         return {
             line.node: line.at
             for line in reversed(view.events)
@@ -246,19 +246,19 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     declared = dict(incident.declarations)
     if not all(name in declared for name in others):  # Earlier releases recorded no declarations.
         period = incident.subject, stage.began, stage.ended
-        declared = _DECLARED.get(view.events, period, logged_declarations) | declared
+        declared = _DECLARED.get(view.events, period, death_log_times) | declared
     if not all(name in declared for name in others):
         opinions = view.incident_log.lives.observers(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
             return stage
         if any(opinions[name].state is not DEAD for name in others):
-            return IncidentStage("dead", stage.began, stage.began)  # See `is_untimed`.
+            return IncidentStage("dead", stage.began, stage.began)  # See `is_end_time_unknown`.
         declared = {name: opinions[name].since for name in others}
     last = max(others, key=declared.__getitem__)
     return IncidentStage("dead", stage.began, max(stage.began, declared[last]), last)
 
 
-def is_untimed(stage: IncidentStage) -> bool:
+def is_end_time_unknown(stage: IncidentStage) -> bool:
     """Return whether a recovery stage has finished but its end time is unknown.
 
     This happens only to the Dead stage of a network split, in recordings from earlier releases.
@@ -268,7 +268,7 @@ def is_untimed(stage: IncidentStage) -> bool:
     return stage.name == "dead" and 0 < stage.began == stage.ended and not stage.witness
 
 
-def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
+def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     """Return the failover stage of an incident, which lasts from the failure until the next
     master's term begins.
 
@@ -295,7 +295,7 @@ def _failover(scene: Scene, incident: Incident | None) -> IncidentStage:
     return IncidentStage("promoted", began, wait_code="election")
 
 
-def stage_terms(scene: Scene, name: StageName) -> StageTerms:
+def stage_texts(scene: Scene, name: StageName) -> StageTexts:
     """Return the display texts of a recovery stage.
 
     The texts mention probes and gossip only if the system marks nodes as suspect before it declares
@@ -318,7 +318,7 @@ def stage_state(stage: IncidentStage) -> StageState:
     return "finished" if stage.ended else "running" if stage.began else "later"
 
 
-def stage_mark(scene: Scene, stage: IncidentStage) -> str:
+def stage_symbol(scene: Scene, stage: IncidentStage) -> str:
     """Return the symbol that shows a stage's state without colour. Stages that haven't started have
     no symbol.
     """
@@ -328,7 +328,7 @@ def stage_mark(scene: Scene, stage: IncidentStage) -> str:
     ]
 
 
-def current_stage(stages: list[IncidentStage]) -> int:
+def current_stage_index(stages: list[IncidentStage]) -> int:
     """Return the index of the current recovery stage. If several stages are running, this is the
     one that started last. If no stage is running, this is the next stage.
     """
@@ -340,7 +340,7 @@ def current_stage(stages: list[IncidentStage]) -> int:
     return waiting[0] if waiting else max(begun, default=0)
 
 
-def precedes_polling(scene: Scene, incident: Incident | None, stage: IncidentStage) -> bool:
+def ended_before_first_poll(scene: Scene, incident: Incident | None, stage: IncidentStage) -> bool:
     """Return whether a stage of failure detection was already over at the first poll."""
     return (
         incident is not None
@@ -350,9 +350,9 @@ def precedes_polling(scene: Scene, incident: Incident | None, stage: IncidentSta
     )
 
 
-def stage_duration(scene: Scene, stage: IncidentStage) -> str:
+def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     """Format how long a stage took. A polled system's times are no finer than its polling interval."""
-    if is_untimed(stage):
+    if is_end_time_unknown(stage):
         return ""
     length = (stage.ended or scene.now) - stage.began
     engine = engine_info(scene.view)
@@ -371,7 +371,7 @@ def stage_amount(stage: IncidentStage) -> tuple[str, str]:
     return counted(stage.count, noun), verb
 
 
-def wait_text(
+def describe_stage_wait(
     stage: IncidentStage, incident: Incident, limit: int = 4, *, suspects: bool = True
 ) -> str:
     """Describe what a recovery stage is waiting for, such as "a node to suspect n3". Return an
@@ -426,7 +426,7 @@ _REMEDIES: Final[dict[str, tuple[Action, str, str]]] = {
 }
 
 
-def remedy(scene: Scene, incident: Incident) -> Remedy | None:
+def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     """Return the action that the user must take to end an incident, such as restarting a node.
     Return None if no action is needed or the user can't take it now.
     """

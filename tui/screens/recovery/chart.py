@@ -27,24 +27,24 @@ from tui.scene import Scene
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
-    measured_duration,
-    measured_mark,
+    format_stage_duration,
     merged_stages,
+    stage_state_symbol,
 )
-from tui.screens.panels.forecast import profile_of
+from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.stages import (
-    precedes_polling,
-    remedy,
+    describe_stage_wait,
+    ended_before_first_poll,
     stage_amount,
-    stage_duration,
-    stage_mark,
     stage_state,
-    stage_terms,
+    stage_symbol,
+    stage_texts,
     stage_titles,
-    wait_text,
+    suggest_remedy,
     with_same_cause,
 )
-from tui.status.details.metrics import gossip_limit_us
+from tui.screens.panels.stages import format_stage_duration as stage_duration
+from tui.status.details.metrics import max_gossip_spread_us
 from tui.status.details.stage_durations import StageDurations, comparable_incidents, stage_durations
 from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.masters import architecture_of
@@ -79,7 +79,7 @@ _PART_END: Final = re.compile(r", (?!\S+(?:,| and) )")
 """A comma that isn't inside a list of names."""
 
 
-def axis_of(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
+def incident_time_axis(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
     """Return an axis that covers the incident and grows with it."""
     end = incident.ended or now
     elapsed = max(1, end - incident.began)
@@ -89,7 +89,7 @@ def axis_of(incident: Incident, now: int, x: int, width: int) -> TimeAxis:
     return TimeAxis(x, max(1, width), incident.began, span or ceil(elapsed / 60e6) * 60_000_000)
 
 
-def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int]:
+def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[StageName, int]:
     """Return the longest time, in microseconds, that the configuration allows for each recovery
     stage.
 
@@ -102,7 +102,7 @@ def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int
     if config is None:
         return {}
     m = config.membership
-    spread = gossip_limit_us(nodes, m)
+    spread = max_gossip_spread_us(nodes, m)
     evidence = "refused" if fault == "kill" else "silent"
     timeout = suspicion_timeout_us(m, evidence, 0, max(0, nodes - 2), nodes)
     return {
@@ -115,14 +115,14 @@ def bounds(config: Config | None, nodes: int, fault: str) -> dict[StageName, int
     }
 
 
-def incident_cause(incident: Incident) -> tuple[str, int, str]:
+def incident_cause_key(incident: Incident) -> tuple[str, int, str]:
     """Return a key that identifies an incident's cause. All incidents from the same network split
     have the same key.
     """
     return incident.fault, incident.began, "" if incident.fault == "partition" else incident.subject
 
 
-def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
+def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     """Return a note that explains why not all nodes declare a node dead during a network split: the
     nodes on its own side can still reach it.
 
@@ -133,8 +133,8 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     if stage.name != "dead":
         return ""
     if not stage.open:
-        cause = incident_cause(incident)
-        affected = [i.subject for i in scene.view.incidents if incident_cause(i) == cause]
+        cause = incident_cause_key(incident)
+        affected = [i.subject for i in scene.view.incidents if incident_cause_key(i) == cause]
         same_side = [name for name in affected if name != subject]
         # A node on the subject's side can end the stage, but only after the split has healed.
         if not same_side or not (stage.overtaken or stage.witness in same_side):
@@ -151,31 +151,31 @@ def cut_off_with(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     return f"{joined(same_side)} {verb} on the same side"
 
 
-def whole_parts(text: str, room: int) -> str:
+def whole_parts(text: str, width: int) -> str:
     """Drop comma-separated parts from the end until the text fits. The first part always stays."""
     ends = [end.start() for end in _PART_END.finditer(text)]
-    if text_width(text) > room and ends:
-        text = text[: max((end for end in ends if end <= room), default=ends[0])]
-    return fit(text, room)
+    if text_width(text) > width and ends:
+        text = text[: max((end for end in ends if end <= width), default=ends[0])]
+    return fit(text, width)
 
 
 def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
     """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
     several lengths, and its colour role.
     """
-    if separated := cut_off_with(scene, incident, incident.stage(stage.name)):
+    if separated := split_side_note(scene, incident, incident.stage(stage.name)):
         return [separated], "muted"
     if stage.name == "one view" and stage.open and agreement(scene.view, scene.now).network_groups:
         return ["blocked by the split"], "muted"
-    if stage.name == "back" and (action := remedy(scene, incident)):
+    if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
         return ["not needed"], "faint"
     amount = " ".join(stage_amount(stage)).strip()
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
-        wait = wait_text(stage, incident, suspects=suspects)
-        brief = wait_text(stage, incident, limit=1, suspects=suspects)
+        wait = describe_stage_wait(stage, incident, suspects=suspects)
+        brief = describe_stage_wait(stage, incident, limit=1, suspects=suspects)
         variants = [f"waiting for {wait}", f"waiting for {brief}", f"needs {brief}"]
         # The names in an external system can be too long for any of these variants.
         variants += [_BRIEF_WAITS.get(stage.wait_code, "waiting")] * bool(engine_info(scene.view))
@@ -219,11 +219,11 @@ class _Columns(NamedTuple):
     figures_end: int
 
     @property
-    def has_bounds(self) -> bool:
+    def shows_time_limits(self) -> bool:
         return self.figures_end - self.figures == FIGURE_COLUMNS
 
 
-def _layout(box: Box, *, has_earlier: bool) -> _Columns:
+def _lay_out_columns(box: Box, *, has_earlier: bool) -> _Columns:
     spare = box.width - TITLE_COLUMNS - FIGURE_COLUMNS - AXIS_MIN
     if spare < 0:
         return _Columns(box.x + TITLE_COLUMNS, box.right - DURATION_COLUMNS, 0, 0, box.right)
@@ -239,19 +239,19 @@ def _layout(box: Box, *, has_earlier: bool) -> _Columns:
     )
 
 
-def _fitting(stages: list[IncidentStage], rows: int) -> list[int]:
+def _fitting_stage_indexes(stages: list[IncidentStage], rows: int) -> list[int]:
     """Return the indexes of the stages that fit in `rows` rows.
 
     Skipped stages are omitted first, then the furthest future stages, and then the oldest finished
     stages.
     """
 
-    def importance(index: int) -> tuple[int, int]:
+    def stage_priority(index: int) -> tuple[int, int]:
         state = stage_state(stages[index])
         rank = ("skipped", "later", "finished", "running").index(state)
         return rank, index if stages[index].settled else -index
 
-    return sorted(sorted(range(len(stages)), key=importance)[max(0, len(stages) - rows) :])
+    return sorted(sorted(range(len(stages)), key=stage_priority)[max(0, len(stages) - rows) :])
 
 
 def _fitting_costs(costs: list[Cost], stages: int, rows: int) -> list[Cost]:
@@ -282,24 +282,24 @@ def paint_chart(
         if incident is not None
         else {}
     )
-    columns = _layout(box, has_earlier=bool(earlier))
-    limits = bounds(
-        profile_of(scene), len(scene.view.nodes), incident.fault if incident else "kill"
+    columns = _lay_out_columns(box, has_earlier=bool(earlier))
+    limits = stage_time_limits_us(
+        reported_config(scene), len(scene.view.nodes), incident.fault if incident else "kill"
     )
     axis, costs = None, []
     measured = recovery.stages if recovery is not None and incident is not None else ()
     rows = max(0, box.height - 1 - len(measured))
-    limits = limits if columns.has_bounds else {}
+    limits = limits if columns.shows_time_limits else {}
     if incident is not None:
-        covered = _extended(incident, measured)
-        axis = axis_of(covered, scene.now, columns.axis, columns.figures - columns.axis)
-        costs = _fitting_costs(exposure(scene, axis, incident), len(stages), rows)
+        covered = _extend_incident_end(incident, measured)
+        axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
+        costs = _fitting_costs(impact_metrics(scene, axis, incident), len(stages), rows)
         if axis.width >= TICK_SPACING - 1:
             paint_ticks(frame, box.y, axis)
     _paint_headings(frame, box, columns, bounded=bool(limits), has_notes=incident is not None)
     step = max(1, min(3, (rows - len(costs)) // len(stages)))
     titles, y = stage_titles(scene, stages), box.y + 1
-    shown = _fitting(stages, rows - len(costs))
+    shown = _fitting_stage_indexes(stages, rows - len(costs))
     for number, stage in enumerate(stages if recovery is None else merged_stages(stages, recovery)):
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
@@ -316,28 +316,28 @@ def paint_chart(
             frame.text(
                 columns.axis,
                 y,
-                first_fitting(stage_terms(scene, stage.name).captions, room),
+                first_fitting(stage_texts(scene, stage.name).captions, room),
                 "faint",
             )
-            _paint_figures(frame, scene, (columns.figures, y), stage, limit)
+            _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
         else:
-            limit = 0 if cut_off_with(scene, incident, incident.stage(stage.name)) else limit
-            _paint_bar(frame, scene, y, axis, stage, max(1, step - 1))
-            if not precedes_polling(scene, incident, stage):
-                _paint_figures(frame, scene, (columns.figures, y), stage, limit)
+            limit = 0 if split_side_note(scene, incident, incident.stage(stage.name)) else limit
+            _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
+            if not ended_before_first_poll(scene, incident, stage):
+                _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
             _link_to_messages(frame, Box(box.x, y, box.width, 1), columns, stage, incident)
             if columns.earlier and stage.name in earlier:
-                text = _earlier_text(earlier[stage.name])
+                text = _format_past_durations(earlier[stage.name])
                 frame.right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
             if columns.notes:
                 note = Box(columns.notes, y, box.right - columns.notes, 1)
-                _paint_note(frame, scene, note, incident, stage, limit)
+                _paint_stage_note(frame, scene, note, incident, stage, limit)
         y += step
-    _paint_costs(frame, scene, Box(box.x, y, box.width, len(costs)), columns, costs)
+    _paint_impact_metrics(frame, scene, Box(box.x, y, box.width, len(costs)), columns, costs)
     return len(stages) - len(shown)
 
 
-def _paint_costs(
+def _paint_impact_metrics(
     frame: Frame, scene: Scene, box: Box, columns: _Columns, costs: list[Cost]
 ) -> None:
     for row, cost in enumerate(costs, start=box.y):
@@ -345,12 +345,12 @@ def _paint_costs(
         top = max([value for value in cost.series if value is not None], default=0.0)
         line = spark(cost.series, max(top, 1.0), scene.glyphs)
         frame.text(columns.axis, row, line, cost.role or "faint")
-        figure = cost.figure if columns.has_bounds else cost.brief or cost.figure
+        figure = cost.figure if columns.shows_time_limits else cost.brief or cost.figure
         if len(figure) < columns.figures_end - columns.figures:
             frame.right(columns.figures_end, row, figure, cost.role or "muted")
 
 
-def _extended(incident: Incident, measured: tuple[RecoveryStage, ...]) -> Incident:
+def _extend_incident_end(incident: Incident, measured: tuple[RecoveryStage, ...]) -> Incident:
     """Return a copy of the incident whose end time is extended to cover the measured stages.
 
     The end time is 0 if the incident hasn't ended or if a measured stage is still running.
@@ -366,13 +366,13 @@ def _paint_measured(
     """Draw the row of a stage that was measured on an external system."""
     role, took = (
         "" if stage.state == "done" else ROLES[stage.state],
-        measured_duration(scene, stage),
+        format_stage_duration(scene, stage),
     )
-    frame.text(row.x + 2, row.y, measured_mark(scene, stage), ROLES[stage.state])
+    frame.text(row.x + 2, row.y, stage_state_symbol(scene, stage), ROLES[stage.state])
     frame.text(row.x + 4, row.y, fit(stage.label, TITLE_COLUMNS - 5), role)
     began = max(axis.began, stage.started_at) if took else 0
     period = IncidentStage("back", began, stage.ended_at and max(began, stage.ended_at))
-    _paint_bar(frame, scene, row.y, axis, period, 1)
+    _paint_stage_bar(frame, scene, row.y, axis, period, 1)
     frame.right(columns.figures + 9, row.y, took, bold=stage.state == "running")
     if columns.notes:
         note = ", ".join(filter(None, (stage_progress(stage), MANUAL * (stage.state == "manual"))))
@@ -392,18 +392,23 @@ def _paint_headings(
 
 
 def _paint_title(
-    frame: Frame, scene: Scene, at: tuple[int, int], index: int, title: str, stage: IncidentStage
+    frame: Frame,
+    scene: Scene,
+    position: tuple[int, int],
+    index: int,
+    title: str,
+    stage: IncidentStage,
 ) -> None:
-    x, y = at
+    x, y = position
     role = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}[
         stage_state(stage)
     ]
     frame.text(x, y, str(index + 1), "faint")
-    frame.text(x + 2, y, stage_mark(scene, stage), "good" if stage.ended else role)
+    frame.text(x + 2, y, stage_symbol(scene, stage), "good" if stage.ended else role)
     frame.text(x + 4, y, title, role, bold=stage.open)
 
 
-def _paint_bar(
+def _paint_stage_bar(
     frame: Frame, scene: Scene, y: int, axis: TimeAxis, stage: IncidentStage, rows: int
 ) -> None:
     for column in tick_columns(axis):
@@ -419,20 +424,20 @@ def _paint_bar(
         frame.text(axis.x + last, y, SETS[scene.glyphs].here, role, bold=True)
 
 
-def _exceeds(scene: Scene, stage: IncidentStage, limit: int) -> bool:
+def _exceeds_time_limit(scene: Scene, stage: IncidentStage, limit_us: int) -> bool:
     """Return whether a stage has exceeded its time limit."""
-    if not limit or not stage.began or stage.skipped:
+    if not limit_us or not stage.began or stage.skipped:
         return False
-    return (stage.ended or scene.now) - stage.began > limit
+    return (stage.ended or scene.now) - stage.began > limit_us
 
 
-def _paint_figures(
-    frame: Frame, scene: Scene, at: tuple[int, int], stage: IncidentStage, limit: int
+def _paint_duration_and_limit(
+    frame: Frame, scene: Scene, position: tuple[int, int], stage: IncidentStage, limit_us: int
 ) -> None:
-    x, y = at
-    late = _exceeds(scene, stage, limit)
-    if limit:
-        text = f"{'> ' if late else ''}{limit / 1e6:.1f} s"
+    x, y = position
+    late = _exceeds_time_limit(scene, stage, limit_us)
+    if limit_us:
+        text = f"{'> ' if late else ''}{limit_us / 1e6:.1f} s"
         frame.right(x + FIGURE_COLUMNS, y, text, "warn" if late else "muted")
     if stage.skipped:
         frame.right(x + 9, y, "–", "faint")
@@ -441,17 +446,17 @@ def _paint_figures(
         frame.right(x + 9, y, took, "warn" if late else "", bold=stage.open or late)
 
 
-def _paint_note(
-    frame: Frame, scene: Scene, box: Box, incident: Incident, stage: IncidentStage, limit: int
+def _paint_stage_note(
+    frame: Frame, scene: Scene, box: Box, incident: Incident, stage: IncidentStage, limit_us: int
 ) -> None:
     variants, role = stage_note(scene, incident, stage)
-    if _exceeds(scene, stage, limit):
+    if _exceeds_time_limit(scene, stage, limit_us):
         variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
     text = first_fitting(variants, box.width) or whole_parts(variants[-1], box.width)
     frame.text(box.x, box.y, text, role)
 
 
-def _earlier_text(earlier: StageDurations) -> str:
+def _format_past_durations(earlier: StageDurations) -> str:
     """Format the median and the range of a stage's duration in earlier incidents."""
     median, least, most = (
         duration(us, minutes=False) for us in (earlier.median_us, earlier.least_us, earlier.most_us)
@@ -490,7 +495,7 @@ class Cost(NamedTuple):
     """A shorter form of the figure, for a narrow chart."""
 
 
-def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
+def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> list[Cost]:
     """Return the metrics that show an incident's impact: degraded partitions, masters, stored hints
     and the write rate. The chart draws them below the recovery stages.
     """
@@ -500,18 +505,18 @@ def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> 
         return []
     replicas = len(samples[-1].served) - 1
     rows: list[Cost] = []
-    split = _split_costs(scene, axis, samples, incident) if incident is not None else []
+    split = _split_impact_metrics(scene, axis, samples, incident) if incident is not None else []
     for up in range(replicas - 1, -1, -1):
 
-        def partitions(sample: ClusterSample, up: int = up) -> float:
+        def count_partitions(sample: ClusterSample, up: int = up) -> float:
             return float(sample.served[up]) if up < len(sample.served) else 0.0
 
-        worst = int(max(map(partitions, samples)))
+        worst = int(max(map(count_partitions, samples)))
         if worst or (up >= replicas - 2 and not split):
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
             figure = f"max {counted(worst, 'partition')}"
             figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
-            series = _series(axis, samples, partitions, max)
+            series = _series(axis, samples, count_partitions, max)
             rows.append(
                 Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
             )
@@ -532,7 +537,7 @@ def exposure(scene: Scene, axis: TimeAxis, incident: Incident | None = None) -> 
     return rows
 
 
-def _split_costs(
+def _split_impact_metrics(
     scene: Scene, axis: TimeAxis, samples: list[ClusterSample], incident: Incident
 ) -> list[Cost]:
     """Return additional chart rows that show the impact of a network split.
@@ -548,18 +553,18 @@ def _split_costs(
     cut_off, replicas = len(with_same_cause(scene, incident)), len(samples[-1].served) - 1
     healed = incident.stage("back").began or incident.ended
 
-    def is_split(sample: ClusterSample) -> float:
+    def split_indicator(sample: ClusterSample) -> float:
         return float(incident.began <= sample.at and (not healed or sample.at < healed))
 
-    def masters(sample: ClusterSample) -> float:
+    def count_masters(sample: ClusterSample) -> float:
         reigns = scene.view.masters.terms
         return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
 
     if 2 * cut_off < replicas:
-        series = _series(axis, samples, is_split, max)
+        series = _series(axis, samples, split_indicator, max)
         rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
-    if most := int(max(map(masters, samples))):
-        series = _series(axis, samples, masters, max)
+    if most := int(max(map(count_masters, samples))):
+        series = _series(axis, samples, count_masters, max)
         rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
     return rows
 

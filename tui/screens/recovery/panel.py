@@ -20,7 +20,7 @@ from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, Jump
-from tui.draw.panel import Box, first_fitting, fit, paint_chip, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, offered, start_target
 from tui.names import ScreenName
@@ -28,32 +28,32 @@ from tui.scene import Scene
 from tui.screens.observed.recovery import (
     MANUAL,
     ROLES,
-    measured_duration,
-    measured_mark,
+    format_stage_duration,
     merged_stages,
     shown_recovery,
+    stage_state_symbol,
 )
-from tui.screens.panels.forecast import Forecast, forecasts
+from tui.screens.panels.forecast import Forecast, upcoming_events
 from tui.screens.panels.links import text_links
 from tui.screens.panels.stages import (
     SHORT_TITLES,
     StageState,
-    current_stage,
+    current_stage_index,
+    describe_stage_wait,
+    ended_before_first_poll,
     fault_label,
-    is_untimed,
-    precedes_polling,
+    incident_stages,
+    is_end_time_unknown,
     recent_incident,
-    remedy,
     stage_amount,
-    stage_duration,
-    stage_mark,
     stage_state,
-    stage_terms,
+    stage_symbol,
+    stage_texts,
     stage_titles,
-    stages_of,
-    wait_text,
+    suggest_remedy,
     with_same_cause,
 )
+from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import stage_progress
@@ -83,7 +83,7 @@ def paint_incident_panel(
     """Draw the Recovery panel for a given incident. If the panel is more than five rows high, each
     extra row shows one more expected event.
     """
-    stages, due = stages_of(scene, incident), forecasts(scene)
+    stages, due = incident_stages(scene, incident), upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
     later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
     legend = _later_forecasts(later, box.width - 6)
@@ -107,7 +107,7 @@ def paint_incident_panel(
     if inner.width and inner.height:
         needs_action = any(t.alarm and t.next_step for t in scene.view.findings)
         strip, rest = inner.split_top(strip_rows)
-        _paint_strip(frame, scene, strip, incident, stages, due, recovery)
+        _paint_stage_row(frame, scene, strip, incident, stages, due, recovery)
         if running and running[0].detail and not due and not needs_action:
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
         else:
@@ -148,12 +148,12 @@ def _status(
     scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
 ) -> tuple[list[str], str]:
     """Return the status text for the panel's border in several lengths, and its colour role."""
-    if incident is None and _undetected(scene):
+    if incident is None and _undetected_failed_node(scene):
         return ["not detected yet"], "warn"
     if incident is None:
         return [f"{SETS[scene.glyphs].yes} idle"], "good"
     if incident.ended:
-        return _outcome(scene, incident), "good" if incident.returned else "muted"
+        return _outcome_text_variants(scene, incident), "good" if incident.returned else "muted"
     age = f"{duration(scene.now - incident.began)} ago"
     numbers = [
         str(number)
@@ -165,7 +165,7 @@ def _status(
     return [f"{event} · {position}" if numbers else event, event, age], "warn"
 
 
-def _undetected(scene: Scene) -> NodeId | None:
+def _undetected_failed_node(scene: Scene) -> NodeId | None:
     """Return a node whose process has stopped but whose peers still consider it alive, or None."""
     name = start_target(scene.view, None)
     if name is None or agreement(scene.view, scene.now).state(name) is not MemberState.ALIVE:
@@ -173,7 +173,7 @@ def _undetected(scene: Scene) -> NodeId | None:
     return name
 
 
-def _outcome(scene: Scene, incident: Incident) -> list[str]:
+def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
     took, mark = duration(incident.ended - incident.began), SETS[scene.glyphs].yes
     if incident.false_alarm:
         result = f"{mark} responded again after {took}"
@@ -191,7 +191,7 @@ def _outcome(scene: Scene, incident: Incident) -> list[str]:
     return [f"{fault_label(scene, incident)} · {result}", result]
 
 
-class _Cell(NamedTuple):
+class _StageSlot(NamedTuple):
     number: int
     """The index of the stage."""
     x: int
@@ -201,7 +201,7 @@ class _Cell(NamedTuple):
 @lru_cache(maxsize=32)
 def _strip_layout(
     titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
-) -> tuple[_Cell, ...]:
+) -> tuple[_StageSlot, ...]:
     """Lay out the recovery stages side by side in one row. Only the stages whose full names fit are
     included, and they share the spare columns.
     """
@@ -210,51 +210,51 @@ def _strip_layout(
     padding = [2 * (state != "later") for state in states]
     """Columns that a stage with a mark needs to keep a space on each side."""
 
-    def needed(shown: list[int]) -> int:
+    def required_width(shown: list[int]) -> int:
         ellipses = (0 not in shown) + (last not in shown)
         padded = sum(padding[index] for index in shown) if len(shown) <= last else 0
         return sum(len(titles[index]) + 3 for index in shown) - 1 + ellipses + padded
 
-    def importance(index: int) -> tuple[bool, bool, int, int]:
+    def stage_priority(index: int) -> tuple[bool, bool, int, int]:
         return states[index] == "running", states[index] != "skipped", -abs(index - current), -index
 
-    shown = sorted(range(len(titles)), key=importance, reverse=True)
-    while shown and needed(shown) > width:
+    shown = sorted(range(len(titles)), key=stage_priority, reverse=True)
+    while shown and required_width(shown) > width:
         shown.pop()
     widths = {index: len(titles[index]) + 2 for index in sorted(shown)}
-    spare = width - needed(shown) if shown else 0
+    spare = width - required_width(shown) if shown else 0
     for index in shown:
         if len(shown) <= last:
             widths[index] += padding[index]
         elif spare >= padding[index] and states[index] != "skipped":
             widths[index] += padding[index]
             spare -= padding[index]
-    return _place(widths, spare)
+    return _distribute_stage_widths(widths, spare)
 
 
 @lru_cache(maxsize=32)
-def _tight_layout(titles: tuple[str, ...], width: int) -> tuple[_Cell, ...]:
+def _lay_out_compact_stage_row(titles: tuple[str, ...], width: int) -> tuple[_StageSlot, ...]:
     """Lay out all stages compactly, with only one column for each status symbol. The result is
     empty if they don't fit.
     """
     widths = {index: len(title) + 1 for index, title in enumerate(titles)}
     spare = width - sum(widths.values()) - (len(titles) - 1)
-    return _place(widths, spare) if spare >= 0 else ()
+    return _distribute_stage_widths(widths, spare) if spare >= 0 else ()
 
 
-def _place(widths: dict[int, int], spare: int) -> tuple[_Cell, ...]:
+def _distribute_stage_widths(widths: dict[int, int], spare_columns: int) -> tuple[_StageSlot, ...]:
     """Give the spare columns to the narrowest stages, and place the stages side by side."""
-    for _ in range(spare):
+    for _ in range(spare_columns):
         widths[min(widths, key=widths.__getitem__)] += 1
-    cells: list[_Cell] = []
+    cells: list[_StageSlot] = []
     x = int(0 not in widths)
     for index, columns in widths.items():
-        cells.append(_Cell(index, x, columns))
+        cells.append(_StageSlot(index, x, columns))
         x += columns + 1
     return tuple(cells)
 
 
-class _Entry(NamedTuple):
+class _StageEntry(NamedTuple):
     """One stage in the summary row of a recovery."""
 
     stage: IncidentStage | RecoveryStage
@@ -263,11 +263,11 @@ class _Entry(NamedTuple):
     state: StageState
 
 
-def _is_manual(entry: _Entry) -> bool:
+def _is_manual(entry: _StageEntry) -> bool:
     return isinstance(entry.stage, RecoveryStage) and entry.stage.state == "manual"
 
 
-def _with_measured(entries: list[_Entry], recovery: NodeRecovery) -> list[_Entry]:
+def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -> list[_StageEntry]:
     """Return the entries merged with the recovery stages that were measured on an external system."""
     by_name = {e.stage.name: e for e in entries if isinstance(e.stage, IncidentStage)}
     stages = [entry.stage for entry in entries if isinstance(entry.stage, IncidentStage)]
@@ -275,13 +275,13 @@ def _with_measured(entries: list[_Entry], recovery: NodeRecovery) -> list[_Entry
     return [
         by_name[stage.name]
         if isinstance(stage, IncidentStage)
-        else _Entry(stage, stage.label, stage.label, states.get(stage.state, "later"))
+        else _StageEntry(stage, stage.label, stage.label, states.get(stage.state, "later"))
         for stage in merged_stages(stages, recovery)
     ]
 
 
-def _measured_figure(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...], str]:
-    took, amount = measured_duration(scene, stage), stage_progress(stage)
+def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...], str]:
+    took, amount = format_stage_duration(scene, stage), stage_progress(stage)
     if stage.state == "manual":
         return (amount or MANUAL, "manual"), ROLES[stage.state]
     variants = (f"{took}, {amount}" if took and amount else "", took, amount)
@@ -290,7 +290,7 @@ def _measured_figure(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...
     return tuple(filter(None, variants)), "warn" if stage.state == "running" else "muted"
 
 
-def _paint_strip(
+def _paint_stage_row(
     frame: Frame,
     scene: Scene,
     box: Box,
@@ -305,12 +305,12 @@ def _paint_strip(
     if not box.height:
         return
     entries = [
-        _Entry(stage, title, SHORT_TITLES.get(stage.name, title), stage_state(stage))
+        _StageEntry(stage, title, SHORT_TITLES.get(stage.name, title), stage_state(stage))
         for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
     ]
-    current = current_stage(stages)
+    current = current_stage_index(stages)
     if recovery is not None:
-        entries = _with_measured(entries, recovery)
+        entries = _merge_measured_stages(entries, recovery)
         if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
             entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
         current = max((i for i, e in enumerate(entries) if e.state == "running"), default=current)
@@ -330,7 +330,7 @@ def _paint_strip(
         roomy = _strip_layout(short, marked, current, box.width)
         if len(roomy) == len(entries):
             titles, cells = short, roomy
-        elif tight := _tight_layout(short, box.width):
+        elif tight := _lay_out_compact_stage_row(short, box.width):
             titles, cells, gap = short, tight, ""
     previous = -1
     for index, offset, width in cells:
@@ -341,14 +341,14 @@ def _paint_strip(
         role, background = _CHIP_ROLES[state]
         stage = entries[index].stage
         is_measured = isinstance(stage, RecoveryStage)
-        mark = measured_mark(scene, stage) if is_measured else stage_mark(scene, stage)
+        mark = stage_state_symbol(scene, stage) if is_measured else stage_symbol(scene, stage)
         label = f"{mark}{gap}{titles[index]}".strip().center(width)
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = (
-                _measured_figure(scene, stage)
+                _measured_stage_captions(scene, stage)
                 if is_measured
-                else _stage_figure(scene, incident, stage, due)
+                else _stage_captions(scene, incident, stage, due)
             )
             # A shorter variant is preferred to one that touches its neighbours.
             figure = first_fitting(variants, width - 2) or first_fitting(variants[::-1], width)
@@ -359,17 +359,17 @@ def _paint_strip(
     frame.hit(box.x, box.y, box.width, 1, target)
 
 
-def _stage_figure(
+def _stage_captions(
     scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Forecast]
 ) -> tuple[tuple[str, ...], str]:
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
-        return stage_terms(scene, stage.name).captions, "faint"
+        return stage_texts(scene, stage.name).captions, "faint"
     if stage.skipped:
         return ("not needed", "skipped"), "faint"
-    if precedes_polling(scene, incident, stage):
+    if ended_before_first_poll(scene, incident, stage):
         return ("not measured", "earlier"), "muted"
-    if is_untimed(stage):
+    if is_end_time_unknown(stage):
         return ("each side",), "muted"
     if stage.began:
         took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
@@ -382,28 +382,32 @@ def _stage_figure(
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
-    if stage.name == "back" and (action := remedy(scene, incident)):
+    if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return action.labels, "accent"
     starts = (each for each in due if each.stage == stage.name and incident.subject in each.nodes)
     return tuple(each.when for each in starts), "muted"
 
 
 def _paint_forecast(
-    frame: Frame, scene: Scene, box: Box, due: Forecast, *, first: bool = False
+    frame: Frame, scene: Scene, box: Box, forecast: Forecast, *, first: bool = False
 ) -> None:
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
-    glyphs, timed = SETS[scene.glyphs], due.left >= 0
-    when = capitalized(due.when)
+    glyphs, timed = SETS[scene.glyphs], forecast.left >= 0
+    when = capitalized(forecast.when)
     key = ""
-    if due.user and scene.takes_keys and due.user == start_target(scene.view, scene.selected):
-        key = f" Press s to start {due.user}." if offered(BY_ACTION["start"], scene) else ""
-    texts = [f"{text}.{hint}" for hint in (key, "") for text in due.variants]
-    label = f"Next, {due.when}" if first and timed else when
+    if (
+        forecast.user
+        and scene.takes_keys
+        and forecast.user == start_target(scene.view, scene.selected)
+    ):
+        key = f" Press s to start {forecast.user}." if offered(BY_ACTION["start"], scene) else ""
+    texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.variants]
+    label = f"Next, {forecast.when}" if first and timed else when
     has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
     label = label if has_bar else f"{when}:"
     x = frame.text(box.x, box.y, fit(label, box.width), "title", bold=True) + 1
     if has_bar:
-        full = round(due.left * COUNTDOWN_COLUMNS)
+        full = round(forecast.left * COUNTDOWN_COLUMNS)
         x = frame.text(x, box.y, glyphs.bar * full, "warn")
         x = frame.text(x, box.y, glyphs.ghost * (COUNTDOWN_COLUMNS - full), "border") + 1
     if x >= box.right:
@@ -423,26 +427,26 @@ def _paint_next_step(
     if advice := required_action_texts(scene.view, scene.now):
         frame.text(box.x, box.y, first_fitting(advice, box.width), "warn")
         return
-    action = remedy(scene, incident) if incident is not None else None
+    action = suggest_remedy(scene, incident) if incident is not None else None
     if incident is not None and action is not None:
         state = "Nothing is scheduled."
         offer = f"Press |{action.key}| to" if action.key else "Select the node to"
         variants = [f"{state} {offer} {action.command}.", f"{offer} {action.command}."]
     elif incident is not None and not incident.ended:
-        stage = stages[current_stage(stages)]
-        wait = wait_text(stage, incident, suspects=has_suspect_state(scene.view))
+        stage = stages[current_stage_index(stages)]
+        wait = describe_stage_wait(stage, incident, suspects=has_suspect_state(scene.view))
         variants = [f"Waiting for {wait}."] if wait else []
         variants.append("Recovery is in progress.")
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
-        if name := _undetected(scene):
+        if name := _undetected_failed_node(scene):
             state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."
-        offers = _offers(scene)
+        offers = _idle_suggestions(scene)
         variants = [*(f"{state} {offer}" for offer in offers[:2]), *offers, state]
-    _paint_with_keys(frame, box, first_fitting(variants, box.width))
+    _paint_text_with_shortcuts(frame, box, first_fitting(variants, box.width))
 
 
-def _offers(scene: Scene) -> list[str]:
+def _idle_suggestions(scene: Scene) -> list[str]:
     """Return alternative texts that suggest what to try while the cluster is idle. Keyboard
     shortcuts are enclosed in `|`.
     """
@@ -467,8 +471,8 @@ def _offers(scene: Scene) -> list[str]:
     return [*with_write, *(f"{step}." for step in steps)]
 
 
-def _paint_with_keys(frame: Frame, box: Box, text: str) -> None:
+def _paint_text_with_shortcuts(frame: Frame, box: Box, text: str) -> None:
     x = box.x
     for index, part in enumerate(text.split("|")):
         is_key = index % 2
-        x = paint_chip(frame, x, box.y, part, "accent") if is_key else frame.text(x, box.y, part)
+        x = paint_badge(frame, x, box.y, part, "accent") if is_key else frame.text(x, box.y, part)

@@ -18,19 +18,19 @@ from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.picture import paint_cluster_panel
-from tui.screens.observed.recovery import paint_measured, shown_recovery
-from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, claims
-from tui.screens.panels.forecast import forecasts
+from tui.screens.observed.recovery import paint_measured_recovery, shown_recovery
+from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, measure_claims
+from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
-    current_stage,
+    current_stage_index,
+    displayed_incident,
     fault_label,
-    shown_incident,
-    stage_terms,
+    incident_stages,
+    stage_texts,
     stage_titles,
-    stages_of,
 )
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.chart import incident_cause, paint_chart, stage_note, whole_parts
+from tui.screens.recovery.chart import incident_cause_key, paint_chart, stage_note, whole_parts
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
@@ -53,8 +53,8 @@ _MEASURED_ROWS: Final = 10
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     paint_chrome(frame, scene, "recovery")
-    body, incident = body_box(width, height), shown_incident(scene)
-    stages = stages_of(scene, incident)
+    body, incident = body_box(width, height), displayed_incident(scene)
+    stages = incident_stages(scene, incident)
     if (recovery := shown_recovery(scene, incident, recent=False)) is not None:
         strip, rest = body.split_top(5)
         paint_incident_panel(frame, scene, strip, incident, tab=None)
@@ -63,12 +63,12 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         chart, rest = rest.split_top(chart_rows * has_chart)
         if has_chart:
             _paint_chart_panel(frame, scene, chart, incident, stages, recovery)
-        paint_measured(frame, scene, rest, recovery)
+        paint_measured_recovery(frame, scene, rest, recovery)
         return frame
     if body.width < FULL_WIDTH or body.height < FULL_BODY_ROWS:
-        _paint_compact(frame, scene, body, incident, stages)
+        _paint_compact_layout(frame, scene, body, incident, stages)
         return frame
-    strip, rest = body.split_top(4 + max(1, min(len(forecasts(scene)), body.height - 25)))
+    strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
     paint_incident_panel(frame, scene, strip, incident, tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     if body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS:
@@ -91,7 +91,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _paint_compact(
+def _paint_compact_layout(
     frame: Frame, scene: Scene, body: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw the layout for small terminals: the chart and one combined panel.
@@ -99,15 +99,15 @@ def _paint_compact(
     The panel shows as much as fits of the waiting stages, the forecasts, the other incidents and
     the explanation.
     """
-    due = forecasts(scene)
-    waits = _waits(scene, incident, stages, body.width - 4)
+    due = upcoming_events(scene)
+    waits = _describe_pending_waits(scene, incident, stages, body.width - 4)
     needed = 2 + max(1, len(due)) + len(waits)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
     _paint_chart_panel(frame, scene, chart, incident, stages)
     glyphs = SETS[scene.glyphs]
-    measured = sorted(claims(scene), key=lambda claim: claim.mark != "no")
-    legend = [[claim.shape(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
+    measured = sorted(measure_claims(scene), key=lambda claim: claim.mark != "no")
+    legend = [[claim.symbol_and_colour(glyphs), (f" {claim.brief}", "muted")] for claim in measured]
     inner = paint_panel(frame, rest, "Next", legend=legend)
     if not inner.width or not inner.height:
         return
@@ -118,8 +118,8 @@ def _paint_compact(
     others = _other_incidents(scene, incident)
     history, inner = inner.split_top(len(others))
     _paint_incidents(frame, scene, history, others)
-    explanation = _explanation(scene, incident, stages)[1]
-    _paint_lines(frame, inner, _wrapped(explanation, inner))
+    explanation = _explain_stage_or_outcome(scene, incident, stages)[1]
+    _paint_lines(frame, inner, _wrap_fitting_paragraphs(explanation, inner))
 
 
 def _paint_chart_panel(
@@ -132,9 +132,9 @@ def _paint_chart_panel(
 ) -> None:
     status, subtitle, legend = ["no incident yet"], "", []
     if incident is not None:
-        causes = list(dict.fromkeys(map(incident_cause, scene.view.incidents)))
+        causes = list(dict.fromkeys(map(incident_cause_key, scene.view.incidents)))
         title = f"{fault_label(scene, incident)} at {clock(scene, incident.began, 2)}"
-        position = f"incident {causes.index(incident_cause(incident)) + 1} of {len(causes)}"
+        position = f"incident {causes.index(incident_cause_key(incident)) + 1} of {len(causes)}"
         status = [f"{position}: {title}" if len(causes) > 1 else title, title]
         subtitle = "on one time axis"
         if runs := comparable_incidents(scene.view.incidents, incident):
@@ -147,7 +147,7 @@ def _paint_chart_panel(
     paint_panel(frame, box, "Stages", subtitle=subtitle, status=status, legend=entries)
 
 
-def _waits(
+def _describe_pending_waits(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage], width: int
 ) -> list[tuple[str, str]]:
     """Describe what an incident's recovery is waiting for. Only the last two waiting stages are
@@ -165,7 +165,7 @@ def _waits(
     return lines[-2:]
 
 
-def _explanation(
+def _explain_stage_or_outcome(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage]
 ) -> tuple[str, list[tuple[str, str]]]:
     """Explain the current stage or the outcome of an incident. Return a title and the paragraphs
@@ -177,24 +177,24 @@ def _explanation(
             "stage. Stages can overlap, and those that aren't needed are skipped."
         )
         return "How recovery works", [(text, "muted")]
-    titles, index = stage_titles(scene, stages), current_stage(stages)
+    titles, index = stage_titles(scene, stages), current_stage_index(stages)
     if incident.ended:
         outcome = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}."
-        return "Outcome", [(outcome, ""), *_order_note(scene, stages, titles)]
-    text = stage_terms(scene, stages[index].name).explanation.format(node=incident.subject)
+        return "Outcome", [(outcome, ""), *_out_of_order_note(scene, stages, titles)]
+    text = stage_texts(scene, stages[index].name).explanation.format(node=incident.subject)
     title = f"{'Now' if stages[index].open else 'Next'}: {titles[index]}"
     others = [
         (
-            f"{name}: {stage_terms(scene, stage.name).explanation.format(node=incident.subject)}",
+            f"{name}: {stage_texts(scene, stage.name).explanation.format(node=incident.subject)}",
             "faint",
         )
         for stage, name in zip(stages, titles, strict=True)
         if stage is not stages[index] and (stage.open or stage.wait_code)
     ]
-    return title, [(text, ""), *_order_note(scene, stages, titles), *others]
+    return title, [(text, ""), *_out_of_order_note(scene, stages, titles), *others]
 
 
-def _order_note(
+def _out_of_order_note(
     scene: Scene, stages: list[IncidentStage], titles: list[str]
 ) -> list[tuple[str, str]]:
     """Return a note about the last recovery stage that finished out of order, if there is one."""
@@ -210,12 +210,12 @@ def _order_note(
 def _paint_explanation(
     frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
-    title, paragraphs = _explanation(scene, incident, stages)
+    title, paragraphs = _explain_stage_or_outcome(scene, incident, stages)
     inner = paint_panel(frame, box, title)
-    _paint_lines(frame, inner, _wrapped(paragraphs, inner))
+    _paint_lines(frame, inner, _wrap_fitting_paragraphs(paragraphs, inner))
 
 
-def _wrapped(paragraphs: list[tuple[str, str]], box: Box) -> list[tuple[str, str]]:
+def _wrap_fitting_paragraphs(paragraphs: list[tuple[str, str]], box: Box) -> list[tuple[str, str]]:
     """Wrap the paragraphs, and leave out those that don't fit completely."""
     lines: list[tuple[str, str]] = []
     for text, role in paragraphs:
@@ -236,7 +236,7 @@ def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw one guarantee and its measured result per row. If they don't all fit, violated
     guarantees take priority.
     """
-    measured = claims(scene)
+    measured = measure_claims(scene)
     if scene.view.load is not None and all(claim.text != NO_WRITE_LOST for claim in measured):
         measured.insert(
             0, MeasuredClaim("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
@@ -249,7 +249,7 @@ def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
     if not measured:
         _paint_lines(frame, inner, [(fit("Nothing has been measured yet.", inner.width), "faint")])
     for y, claim in enumerate(measured[: inner.height], start=inner.y):
-        mark, role = claim.shape(SETS[scene.glyphs])
+        mark, role = claim.symbol_and_colour(SETS[scene.glyphs])
         x = frame.text(inner.x, y, mark, role, bold=True) + 1
         figure_role = role if claim.mark in ("no", "open") else "muted"
         if x + len(claim.text) + len(claim.figure) < inner.right:

@@ -20,7 +20,13 @@ from tui.screens.panels.ring_state import (
 )
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import Location, fallbacks, hash_tag, quorums, slot_range
+from tui.status.state.placement import (
+    Location,
+    fallbacks,
+    hash_tag,
+    slot_range,
+    write_and_read_quorums,
+)
 from tui.status.state.system import traits_of
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, joined, with_verb
@@ -65,50 +71,50 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     if inner.width < 20 or inner.height < 1:
         return
     if ring is None or location is None:
-        _paint_wrapped(frame, inner, [_why_no_table(scene)], "muted")
+        _paint_first_fitting_text(frame, inner, [_explain_missing_ring(scene)], "muted")
         return
-    steps = _steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
+    steps = _key_lookup_steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
     spare_row = inner.height >= 9
-    across = _fit_across(steps, inner.width)
+    across = _fit_steps_in_row(steps, inner.width)
     if not across and location.key and inner.height >= 7:
         # A long key gets a row of its own, and the mark stands for it in the steps.
         mark = steps[0]._replace(chips=[_Chip(f" {KEY_MARK} ", "badge", "accent")])
-        if across := _fit_across([mark, *steps[1:]], inner.width):
+        if across := _fit_steps_in_row([mark, *steps[1:]], inner.width):
             _paint_chips(frame, inner.x, inner.y, steps[0].chips, inner.right)
             spare_row = True
     if across and inner.height >= 4:
         rest = inner.split_top(spare_row)[1]
-        _paint_across(frame, rest, across)
+        _paint_steps_horizontally(frame, rest, across)
         rest = rest.split_top(3 if rest.height >= 7 else 2)[1]
     else:
-        rest = _paint_down(frame, inner, steps)
-    note, role = _note(scene, state, ring, location)
-    rules = _rules(scene, state, ring, location)
+        rest = _paint_steps_vertically(frame, inner, steps)
+    note, role = _describe_partition_state(scene, state, ring, location)
+    rules = _placement_rules(scene, state, ring, location)
     fits = all(len(term) + len(text) + 2 <= rest.width for term, text in rules)
     if rules and fits and len(rules) < rest.height:
         for y, (term, text) in enumerate(rules, start=rest.y):
             frame.text(frame.text(rest.x, y, term, "title", bold=True) + 2, y, text)
         rest = rest.split_top(len(rules) + (rest.height > len(rules) + 1))[1]
     elif role == "muted" and state.has_ring and not ring.led:
-        note = _rules_in_short(scene, ring) or note
-    _paint_wrapped(frame, rest, note, role)
+        note = _short_placement_rules(scene, ring) or note
+    _paint_first_fitting_text(frame, rest, note, role)
 
 
-def _paint_wrapped(frame: Frame, box: Box, variants: list[str], role: str) -> None:
+def _paint_first_fitting_text(frame: Frame, box: Box, variants: list[str], role: str) -> None:
     """Draw the first of several alternative sentences that fits in the box after wrapping."""
     wrapped = (wrap(text, box.width) for text in variants)
     for y, line in enumerate(next((w for w in wrapped if len(w) <= box.height), []), start=box.y):
         frame.text(box.x, y, line, role)
 
 
-def _why_no_table(scene: Scene) -> str:
+def _explain_missing_ring(scene: Scene) -> str:
     if missing := unavailable_reason(scene.view, "ring"):
         return missing
     reported = any(node.ring is not None and node.ring.owners for node in scene.view.nodes.values())
     return "Every member stores every key." if reported else "No node has reported its ring yet."
 
 
-def _steps(
+def _key_lookup_steps(
     scene: Scene, state: RingState, ring: RingTable, location: Location, key_width: int
 ) -> list[_Step]:
     labels = node_labels(tuple(state.states), 10)
@@ -148,7 +154,7 @@ def _steps(
     return steps
 
 
-def _fit_across(steps: list[_Step], width: int) -> list[_Step]:
+def _fit_steps_in_row(steps: list[_Step], width: int) -> list[_Step]:
     """Fit the steps that lead from a key to its replicas into one row. Fallback nodes are omitted
     if necessary. Return an empty list if the steps still don't fit.
     """
@@ -175,7 +181,7 @@ def _paint_chips(frame: Frame, x: int, y: int, chips: list[_Chip], end: int) -> 
         x += text_width(chip.text) + 1
 
 
-def _paint_across(frame: Frame, box: Box, steps: list[_Step]) -> None:
+def _paint_steps_horizontally(frame: Frame, box: Box, steps: list[_Step]) -> None:
     x = box.x
     for index, step in enumerate(steps):
         if index:
@@ -185,7 +191,7 @@ def _paint_across(frame: Frame, box: Box, steps: list[_Step]) -> None:
         x += step.width
 
 
-def _paint_down(frame: Frame, box: Box, steps: list[_Step]) -> Box:
+def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> Box:
     """Draw a step per row, with arrows between them if there is room. Return the remaining rows."""
     pitch = 2 if box.height > 2 * len(steps) else 1
     x = box.x + _HEADING_WIDTH
@@ -198,7 +204,7 @@ def _paint_down(frame: Frame, box: Box, steps: list[_Step]) -> Box:
     return box.split_top(len(steps) * pitch)[1]
 
 
-def _rules(
+def _placement_rules(
     scene: Scene, state: RingState, ring: RingTable, location: Location
 ) -> list[tuple[str, str]]:
     """Return the terms that decide where a key is stored, each with its meaning."""
@@ -208,7 +214,7 @@ def _rules(
         if tag != location.key:
             return [*rules, (" tag", f"Only the hash tag {{{shorten(tag, 16)}}} is hashed.")]
         return [*rules, (" tag", "Keys with the same {tag} share a slot.")]
-    write, read = quorums(scene.view)
+    write, read = write_and_read_quorums(scene.view)
     if not state.has_ring or not write:
         return []
     return [
@@ -218,13 +224,13 @@ def _rules(
     ]
 
 
-def _rules_in_short(scene: Scene, ring: RingTable) -> list[str]:
-    write, read = quorums(scene.view)
+def _short_placement_rules(scene: Scene, ring: RingTable) -> list[str]:
+    write, read = write_and_read_quorums(scene.view)
     figures = f"N = {ring.replicas}   W = {write}   R = {read}"
     return [figures] if write else []
 
 
-def _note(
+def _describe_partition_state(
     scene: Scene, state: RingState, ring: RingTable, location: Location
 ) -> tuple[list[str], str]:
     """Describe the current state of a key's partition. Return the sentence in several lengths, and
@@ -233,7 +239,7 @@ def _note(
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     subject = f"{with_verb(down, 'is', 'are')} down"
     if ring.led:
-        return _note_on_slots(ring, location, down)
+        return _describe_slot_state(ring, location, down)
     if not state.has_ring:
         if down:
             return [f"{subject}."], "warn"
@@ -260,7 +266,7 @@ def _note(
     return ["If a replica is down, the first fallback keeps its writes."], "muted"
 
 
-def _note_on_slots(
+def _describe_slot_state(
     ring: RingTable, location: Location, down: list[NodeId]
 ) -> tuple[list[str], str]:
     """Describe the state of a partition that consists of hash slots. Return the sentence in several

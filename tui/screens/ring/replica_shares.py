@@ -12,11 +12,11 @@ from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.panels.ring_state import RingState, node_labels, ring_state, rows_to_show
+from tui.screens.panels.ring_state import RingState, choose_visible_nodes, node_labels, ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
-from tui.status.state.agreement import watched
-from tui.status.state.placement import partitions_by_node, partitions_led
+from tui.status.state.agreement import is_node_monitored
+from tui.status.state.placement import partitions_by_node, primary_partitions_by_node
 from tui.status.state.system import nodes_not_replicating, reports
 from tui.status.text.finding_text import headline
 from tui.view.format import counted, duration, joined, size
@@ -51,9 +51,9 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
         inner = inner.split_top(1)[1]
     rows = inner.height - (_NOTE_ROWS if inner.height > len(members) or inner.height > 6 else 0)
     rows = max(rows, min(len(members), inner.height - 1))
-    used = _paint_bars(frame, scene, inner._replace(height=rows), ring, members, after)
+    used = _paint_share_bars(frame, scene, inner._replace(height=rows), ring, members, after)
     rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
-    notes = [*_forecast(ring, after), *_activity(scene)]
+    notes = [*_rebalance_forecast_notes(ring, after), *_replication_activity_notes(scene)]
     _paint_notes(
         frame, rest, [*notes, *_selected(scene, state), *(() if notes else _at_rest(ring))]
     )
@@ -78,34 +78,36 @@ def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dic
     return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack).load()
 
 
-def _paint_bars(
+def _paint_share_bars(
     frame: Frame,
     scene: Scene,
     box: Box,
     ring: RingTable,
     members: list[NodeId],
-    after: dict[NodeId, int],
+    predicted_counts: dict[NodeId, int],
 ) -> int:
     """Draw a bar per node, and return the number of rows used."""
     state, owned = ring_state(scene), partitions_by_node(ring)
-    names = rows_to_show(scene, members, box.height, ())
+    names = choose_visible_nodes(scene, members, box.height, ())
     labels = node_labels(ring.members, 10)
     left = box.x + max(map(text_width, labels.values()), default=0) + 1
     room = box.right - left - _FIGURES_WIDTH - 1
-    most = max([1, *map(len, owned.values()), *after.values()])
+    most = max([1, *map(len, owned.values()), *predicted_counts.values()])
     block = "#" if scene.glyphs == "ascii" else "▇" if scene.glyphs == "braille" else "█"
     for y, name in enumerate(names, start=box.y):
         count, node = len(owned[name]), scene.view.nodes.get(name)
         down, selected = state.conditions[name] == "down", name == scene.selected
         complete = max(0, count - (node.receiving if node is not None and not down else 0))
-        solid, expected = (round(room * n / most) for n in (complete, after.get(name, count)))
+        solid, expected = (
+            round(room * n / most) for n in (complete, predicted_counts.get(name, count))
+        )
         frame.text(box.x, y, labels[name], "bad" if down else "title", bold=True)
         if down:
             frame.text(left, y, SETS[scene.glyphs].ghost * solid, "bad")
         else:
             x = frame.text(left, y, block * solid, "selection" if selected else "band")
             frame.text(x, y, (block if scene.colour else "▒") * (expected - solid), "warn")
-        figures = _figures(ring, name, complete, after)
+        figures = _format_replica_share(ring, name, complete, predicted_counts)
         frame.runs(box.right - sum(len(text) for text, _ in figures), y, figures)
         frame.hit(box.x, y, box.width, 1, name)
     if len(names) == len(members):
@@ -117,16 +119,18 @@ def _paint_bars(
     return len(names) + 1
 
 
-def _figures(ring: RingTable, name: NodeId, complete: int, after: dict[NodeId, int]) -> StyledText:
+def _format_replica_share(
+    ring: RingTable, name: NodeId, complete: int, predicted_counts: dict[NodeId, int]
+) -> StyledText:
     owned = partitions_by_node(ring)
     count = len(owned[name])
     if ring.led:
-        role = "master" if partitions_led(ring)[name] else "replica"
+        role = "master" if primary_partitions_by_node(ring)[name] else "replica"
         return [(f"{count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]
-    if after and name not in after:
+    if predicted_counts and name not in predicted_counts:
         return [(f"{count} {'→ 0':<7}", "bad")]
-    if after:
-        return [(f"{count} ", ""), (f"{after[name] - count:<+7}", "warn")]
+    if predicted_counts:
+        return [(f"{count} ", ""), (f"{predicted_counts[name] - count:<+7}", "warn")]
     if complete < count:
         return [(f"{complete} ", ""), (f"{f'of {count}':<7}", "warn")]
     total = sum(len(owners) for owners in ring.owners)
@@ -148,18 +152,18 @@ def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
             y += 1
 
 
-def _forecast(ring: RingTable, after: dict[NodeId, int]) -> list[Note]:
-    dead = [name for name in ring.members if after and name not in after]
+def _rebalance_forecast_notes(ring: RingTable, predicted_counts: dict[NodeId, int]) -> list[Note]:
+    dead = [name for name in ring.members if predicted_counts and name not in predicted_counts]
     if not dead:
         return []
     count = sum(len(partitions_by_node(ring)[name]) for name in dead)
     text = f"Unless {joined(dead)} {'returns' if len(dead) == 1 else 'return'} in time, "
-    if len(after) < ring.replicas:
-        return [(f"{text}the ring shrinks to {counted(len(after), 'node')}.", "")]
+    if len(predicted_counts) < ring.replicas:
+        return [(f"{text}the ring shrinks to {counted(len(predicted_counts), 'node')}.", "")]
     return [(f"{text}the others take over {counted(count, 'replica')}.", "")]
 
 
-def _activity(scene: Scene) -> list[Note]:
+def _replication_activity_notes(scene: Scene) -> list[Note]:
     """Return notes on current replication activity. The notes cover partition transfers, stored
     hints, and any problems that an external system reports.
     """
@@ -201,7 +205,7 @@ def _selected(scene: Scene, state: RingState) -> list[Note]:
     if node is None or node.name not in state.states:
         return []
     text = f"{node.name} is {state.states[node.name].label}"
-    if state.states[node.name].healthy and watched(scene.view, node.name):
+    if state.states[node.name].healthy and is_node_monitored(scene.view, node.name):
         text += f" and stores {counted(node.keys, 'key')}" if reports(scene.view, "keys") else ""
     return [(f"{text}.", "muted")]
 

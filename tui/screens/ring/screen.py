@@ -10,7 +10,7 @@ from typing import Final
 
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting
-from tui.draw.ring_band import swatch
+from tui.draw.ring_band import legend_swatch
 from tui.scene import ON_STAGE, Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
@@ -22,12 +22,12 @@ from tui.screens.panels.cluster_picture import (
     paint_border,
     paint_picture,
     paint_ring_panel,
+    ring_conflict_legend,
     summarise,
-    table_conflict,
 )
 from tui.screens.panels.node_roles import paint_roles_panel
-from tui.screens.panels.ownership import ownership_size, paint_ownership
-from tui.screens.panels.ring_state import marked_location, ring_state
+from tui.screens.panels.ownership import ownership_panel_size, paint_ownership
+from tui.screens.panels.ring_state import highlighted_location, ring_state
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.ring.replica_shares import paint_shares_panel
 from tui.status.state.observed import shown_ring
@@ -53,14 +53,14 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     if (named := shown_ring(scene.view, scene.now, scene.ring)) is not None:
         paint_rings(frame, scene, body, named)
     elif width < _TWO_COLUMNS or body.height < _ALL_PANELS_ROWS or scene.source == ON_STAGE:
-        _paint_reduced(frame, scene, body)
+        _paint_compact_layout(frame, scene, body)
     else:
         _paint_panels(frame, scene, body)
     paint_chrome(frame, scene, "ring")
     return frame
 
 
-def _paint_reduced(frame: Frame, scene: Scene, body: Box) -> None:
+def _paint_compact_layout(frame: Frame, scene: Scene, body: Box) -> None:
     """Draw the Ring tab for slides and small screens. The tab shows the cluster picture with
     message arrows. If there is room, it also shows the number of replicas per node.
     """
@@ -75,10 +75,10 @@ def _paint_reduced(frame: Frame, scene: Scene, body: Box) -> None:
 
 
 def _paint_panels(frame: Frame, scene: Scene, body: Box) -> None:
-    state, location = ring_state(scene), marked_location(scene)
+    state, location = ring_state(scene), highlighted_location(scene)
     if location is None and state.table is not None:
         location = locate_partition(state.table, 0)  # An example, until there is a key.
-    table_width, table_rows = ownership_size(scene)
+    table_width, table_rows = ownership_panel_size(scene)
     roomy = body.width >= _SIDE_COLUMN and body.height >= _TALL
     if state.table is None:
         picture, side = body.split_left(body.width // 2)
@@ -110,14 +110,14 @@ def _paint_ring(frame: Frame, scene: Scene, box: Box, location: Location | None)
     """
     summary = summarise(scene)
     counted = bool(summary.entries) and box.height >= _TALL
-    entries = table_conflict(scene) if counted else legend(scene, summary, location)
+    entries = ring_conflict_legend(scene) if counted else legend(scene, summary, location)
     paint_border(frame, box, summary, entries, None)
     picture, counts = box.inset(1, 1).split_bottom(_COUNT_ROWS if counted else 0)
     paint_picture(frame, scene, picture, summary, location, numbered=True)
-    _paint_counts(frame, scene, counts.inset(1, 0), summary)
+    _paint_partition_counts(frame, scene, counts.inset(1, 0), summary)
 
 
-def _paint_counts(frame: Frame, scene: Scene, box: Box, summary: ClusterSummary) -> None:
+def _paint_partition_counts(frame: Frame, scene: Scene, box: Box, summary: ClusterSummary) -> None:
     ring = ring_state(scene).table
     if ring is None:
         return
@@ -125,7 +125,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, summary: ClusterSummary)
         count, unit = f"{entry.partitions:>{len(str(ring.partitions))}}", "partitions"
         if ring.slots:
             count, unit = f"{slot_percent(ring, entry.partitions):>3}%", "of slots"
-        x = frame.text(box.x, y, *swatch(entry.arc, scene.glyphs)) + 1
+        x = frame.text(box.x, y, *legend_swatch(entry.arc, scene.glyphs)) + 1
         x = frame.text(x, y, count, "title" if entry.partitions else "faint", bold=True) + 1
         variants = [f"{unit} {entry.long}", entry.long, entry.short]
         text = first_fitting(variants[y > box.y :], box.right - x)

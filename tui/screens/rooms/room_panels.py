@@ -14,7 +14,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.panels.parts import TONE_ROLE, matches_filter
 from tui.screens.panels.wrapping import wrap
-from tui.status.details.room_lanes import home_of, moving_now
+from tui.status.details.room_lanes import current_room_moves, locate_room
 from tui.status.health.rooms import (
     check_rooms,
     is_instance_running,
@@ -23,15 +23,15 @@ from tui.status.health.rooms import (
 )
 from tui.status.state.agreement import agreement
 from tui.view.format import counted, duration, joined, latency, listed, size
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
 HANDOFFS_US: Final = 60_000_000
 """Microseconds for which a completed handoff counts towards the statistics."""
 _EVENTS_MAX: Final = 64
 _MINUTE_US: Final = 60_000_000
-_SORTED_ROOMS: Final = Memo[list[RoomView]](2)
-_RECENT_FACTS: Final = Memo[list[Fact]](2)
+_SORTED_ROOMS: Final = IdentityCache[list[RoomView]](2)
+_RECENT_FACTS: Final = IdentityCache[list[Fact]](2)
 
 
 def _paint_lines(frame: Frame, box: Box, lines: Sequence[StyledText]) -> None:
@@ -62,7 +62,7 @@ def _event_lines(scene: Scene, facts: Sequence[Fact], box: Box) -> list[StyledTe
     return lines
 
 
-def _duplicates(scene: Scene) -> set[str]:
+def _duplicated_room_names(scene: Scene) -> set[str]:
     return {room.name for room in check_rooms(scene.view, scene.now).duplicated}
 
 
@@ -95,7 +95,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     def node_of(room: RoomView) -> str:
         return room.instances[0].node if room.instances else ""
 
-    def matching() -> list[RoomView]:
+    def filtered_rooms() -> list[RoomView]:
         kept = (
             r for r in by_name.values() if matches_filter(scene.filter, f"{node_of(r)} {r.name}")
         )
@@ -103,7 +103,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
             kept, key=lambda room: (len(node_of(room)), node_of(room), room.ring_position)
         )
 
-    rooms = _SORTED_ROOMS.get(by_name, scene.filter, matching)
+    rooms = _SORTED_ROOMS.get(by_name, scene.filter, filtered_rooms)
     rows = max(0, box.height - 3)
     position = next((i for i, room in enumerate(rooms) if room.name == scene.room), 0)
     start = max(0, min(position - rows // 2, len(rooms) - rows))
@@ -124,7 +124,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
     frame.right(inner.right - 9, inner.y, "token", "muted")
     frame.right(inner.right, inner.y, "uptime", "muted")
     up = room_host_liveness(view, scene.now, agreement(view, scene.now))
-    duplicates = _duplicates(scene)
+    duplicates = _duplicated_room_names(scene)
     for y, room in enumerate(shown, inner.y + 1):
         bg = "selected.bg" if room.name == scene.room else ""
         if bg:
@@ -169,7 +169,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
                 scene,
                 place,
                 node_up=is_instance_running(view, place, up),
-                duplicate=room.name in _duplicates(scene),
+                duplicate=room.name in _duplicated_room_names(scene),
             ),
             (f" to {place.to}" if place.state == "moving" else "", "accent"),
             (f" {duration(now - place.since)}" if place.since else "", "muted"),
@@ -182,7 +182,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if not lines:
         period = f"has run this room for {duration(now - room.since)}"
         lines.append([(f"No node {period if room.since else 'runs this room'}.", "bad")])
-    if (home := home_of(view, room.name, now)) is not None:
+    if (home := locate_room(view, room.name, now)) is not None:
         at_home = any(place.node == home.node for place in room.instances)
         lines.append([
             ("home ", "muted"),
@@ -225,7 +225,7 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _moves_in_progress(scene: Scene) -> StyledText:
-    moves = moving_now(scene.view, scene.now)
+    moves = current_room_moves(scene.view, scene.now)
     routes = ", ".join(f"{source} to {to} ({len(rooms)})" for (source, to), rooms in moves.items())
     return [("moving: ", "muted"), (routes, "accent")] if routes else []
 

@@ -23,12 +23,18 @@ from tui.screens.observed.processes import paint_processes_screen
 from tui.screens.panels.cluster_picture import paint_ring_panel
 from tui.screens.panels.parts import hidden, matches_filter, visible_names
 from tui.screens.rooms.room_panels import paint_moves_panel, paint_room_list, paint_room_panel
-from tui.status.details.room_lanes import LINGER_US, RoomCell, RoomMark, lanes, moving_now
+from tui.status.details.room_lanes import (
+    LINGER_US,
+    RoomCell,
+    RoomMark,
+    current_room_moves,
+    room_cells_by_node,
+)
 from tui.status.health.rooms import check_rooms
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import has_left, state_of
 from tui.status.state.system import reports
-from tui.view.format import counted, short_names, short_number
+from tui.view.format import abbreviate_names, counted, short_number
 
 # --- lanes ----------------------------------------------------------------------------------------
 
@@ -65,7 +71,7 @@ class RoomDetail(Struct, frozen=True):
         return "rooms in ring order" if self.names else "one mark per room, in ring order"
 
 
-def room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: int) -> RoomDetail:
+def choose_room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: int) -> RoomDetail:
     """Choose how much detail to show for each room. The result is the most detailed form in which
     each node's rooms fit in `rows` rows and `width` columns.
     """
@@ -113,7 +119,7 @@ def room_style(
             return glyphs.dead, "bad"
 
 
-def paint_cells(
+def paint_room_cells(
     frame: Frame,
     scene: Scene,
     lane: RoomLane,
@@ -160,16 +166,18 @@ def _merged_cells(cells: list[RoomCell], rooms_per_mark: int) -> list[RoomCell]:
     ]
 
 
-def paint_move_arrows(frame: Frame, scene: Scene, placed: dict[NodeId, RoomLane], x: int) -> None:
+def paint_move_arrows(
+    frame: Frame, scene: Scene, lanes_by_node: dict[NodeId, RoomLane], x: int
+) -> None:
     """Draw the rooms that are moving between nodes. Each move is a line with an animated dot, from
     the source node's row to the destination node's row.
     """
     glyphs = SETS[scene.glyphs]
     column = 0
-    for (source, to), flights in moving_now(scene.view, scene.now).items():
-        if source not in placed or to not in placed or column >= GUTTER // 2:
+    for (source, to), flights in current_room_moves(scene.view, scene.now).items():
+        if source not in lanes_by_node or to not in lanes_by_node or column >= GUTTER // 2:
             continue
-        start, end = _middle(placed[source]), _middle(placed[to])
+        start, end = _middle_row(lanes_by_node[source]), _middle_row(lanes_by_node[to])
         if start == end:
             continue
         cx = x + 1 + column * 2
@@ -192,7 +200,7 @@ def paint_move_arrows(frame: Frame, scene: Scene, placed: dict[NodeId, RoomLane]
                                bold=True)  # fmt: skip
 
 
-def _middle(lane: RoomLane) -> int:
+def _middle_row(lane: RoomLane) -> int:
     return lane.y + (lane.rows - 1) // 2
 
 
@@ -260,15 +268,15 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     omits unused rows.
     """
     view, membership = scene.view, agreement(scene.view, scene.now)
-    every = lanes(view, scene.now, membership)
-    matching = _filtered(scene, every)
+    every = room_cells_by_node(view, scene.now, membership)
+    matching = _filter_rooms(scene, every)
     names = [
         name for name, cells in matching.items()
         if cells or not (scene.filter or has_left(view.nodes[name], membership))
     ]  # fmt: skip
     inner, wide = box.inset(2, 1), box.width >= 100
     shown = visible_names(names, scene.selected, max(1, inner.height - 1))
-    labels = short_names(view.nodes, _NODE_NAME_MAX)
+    labels = abbreviate_names(view.nodes, _NODE_NAME_MAX)
     name_width = min(_NODE_NAME_MAX, max((len(labels.get(n, n)) for n in shown), default=2))
     label_width = name_width + (13 if wide else 4)
     gutter = GUTTER if box.width >= 60 else 0
@@ -281,7 +289,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
         return 3
     step = max(1, min(_LANE_ROWS_MAX, (inner.height - 1) // len(shown)))
     rows = step - 1 if step >= 3 else step
-    detail = room_detail({name: matching[name] for name in shown}, cells_width, rows)
+    detail = choose_room_detail({name: matching[name] for name in shown}, cells_width, rows)
     omitted = len(names) - len(shown)
     if shrink:
         marks = -(-max(len(matching[name]) for name in shown) // detail.rooms_per_mark)
@@ -311,9 +319,9 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
             )
         frame.hit(inner.x - 1, lane.y, inner.width + 2, rows, name)
         label = fit(labels.get(name, name), name_width).ljust(name_width)
-        _paint_node(frame, scene, lane, inner.x, label, membership, wide=wide)
-        _paint_figures(frame, scene, lane, inner.right, every[name], wide=wide)
-        paint_cells(frame, scene, lane, matching[name], x, cells_width, detail)
+        _paint_node_label(frame, scene, lane, inner.x, label, membership, wide=wide)
+        _paint_node_metrics(frame, scene, lane, inner.right, every[name], wide=wide)
+        paint_room_cells(frame, scene, lane, matching[name], x, cells_width, detail)
     if gutter:
         paint_move_arrows(frame, scene, placed, x + cells_width)
     if omitted:
@@ -362,7 +370,7 @@ def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
     )
 
 
-def _filtered(
+def _filter_rooms(
     scene: Scene, cells_by_node: dict[NodeId, list[RoomCell]]
 ) -> dict[NodeId, list[RoomCell]]:
     """Return the rooms whose name or node matches the filter."""
@@ -374,7 +382,7 @@ def _filtered(
     }
 
 
-def _paint_node(
+def _paint_node_label(
     frame: Frame,
     scene: Scene,
     lane: RoomLane,
@@ -395,7 +403,7 @@ def _paint_node(
         )
 
 
-def _paint_figures(
+def _paint_node_metrics(
     frame: Frame, scene: Scene, lane: RoomLane, right: int, cells: list[RoomCell], *, wide: bool
 ) -> None:
     """Draw a node's room count, longest mailbox and request rate."""

@@ -11,16 +11,16 @@ import re
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, Hit
+from tui.draw.frame import ClickRegion, Frame
 from tui.draw.panel import fit
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import HEADER_ROWS, body_box
-from tui.screens.glossary import CLOCK, Explanation, explained_words
-from tui.screens.glossary.entry import explain
-from tui.screens.glossary.figures import about_node
-from tui.screens.sheets.sheet import paint_sheet, paragraph
-from tui.view.text_width import by_column
+from tui.screens.glossary import CLOCK, Explanation, find_glossary_terms
+from tui.screens.glossary.entry import definition_with_values
+from tui.screens.glossary.figures import describe_node_state
+from tui.screens.sheets.sheet import paint_popup, paragraph
+from tui.view.text_width import one_char_per_cell
 
 WIDTH_MAX: Final = 100
 """Maximum width of the sheet, because longer lines are hard to read."""
@@ -42,22 +42,22 @@ class ExplainedWord(NamedTuple):
         return len(self.text)
 
     @property
-    def hit(self) -> Hit:
+    def hit(self) -> ClickRegion:
         """The cells that the term covers."""
-        return Hit(self.x, self.y, self.width, 1, "")
+        return ClickRegion(self.x, self.y, self.width, 1, "")
 
 
-def words_of(frame: Frame, screen: ScreenName) -> list[ExplainedWord]:
+def find_glossary_words(frame: Frame, screen: ScreenName) -> list[ExplainedWord]:
     """Return the words that have an explanation, in reading order. The timeline and the footer are skipped."""
     words: list[ExplainedWord] = []
     for y, chars in enumerate(frame.chars[: body_box(frame.width, frame.height).bottom]):
-        line = by_column(chars)
-        for start, end, explanation in explained_words(line, screen):
+        line = one_char_per_cell(chars)
+        for start, end, explanation in find_glossary_terms(line, screen):
             words.append(ExplainedWord(start, y, line[start:end], explanation))
     return words
 
 
-def first_word(words: list[ExplainedWord]) -> ExplainedWord | None:
+def first_glossary_word(words: list[ExplainedWord]) -> ExplainedWord | None:
     """Return the first glossary term below the row of tabs, or None if there is none."""
     return next((word for word in words if word.y), None)
 
@@ -74,23 +74,23 @@ def relocate_word(words: list[ExplainedWord], before: ExplainedWord | None) -> E
     )
 
 
-def figure_text(
-    frame: Frame, scene: Scene, words: list[ExplainedWord], hit: Hit
+def text_and_explanation_at(
+    frame: Frame, scene: Scene, words: list[ExplainedWord], hit: ClickRegion
 ) -> tuple[str, str]:
     """Return the text of a number or a name on the screen, and its explanation. The explanation is
     empty if there is none.
     """
-    row = by_column(frame.chars[hit.y])
+    row = one_char_per_cell(frame.chars[hit.y])
     text = "".join(frame.row(hit.y)[hit.x : hit.x + hit.width]).strip()
     if text in scene.view.nodes:
-        return text, about_node(scene, NodeId(text))
+        return text, describe_node_state(scene, NodeId(text))
     if _CLOCK.fullmatch(text):
-        return text, explain(CLOCK, scene)
+        return text, definition_with_values(CLOCK, scene)
     word = _word_for(row, words, hit)
-    return text, explain(word.explanation, scene) if word is not None else ""
+    return text, definition_with_values(word.explanation, scene) if word is not None else ""
 
 
-def _word_for(row: str, words: list[ExplainedWord], hit: Hit) -> ExplainedWord | None:
+def _word_for(row: str, words: list[ExplainedWord], hit: ClickRegion) -> ExplainedWord | None:
     """Return the glossary term that serves as the label of a number on the screen."""
     x, end = hit.x, hit.x + hit.width
 
@@ -110,12 +110,14 @@ def _word_for(row: str, words: list[ExplainedWord], hit: Hit) -> ExplainedWord |
     return above[-1] if above else same_row[0] if same_row else None
 
 
-def paint_explanation(frame: Frame, at: Hit, title: str, text: str, keys: str) -> None:
+def paint_explanation(
+    frame: Frame, anchor: ClickRegion, title: str, text: str, shortcut_help: str
+) -> None:
     """Draw the explanation popup over a frame, without covering the row that is being explained."""
     area = body_box(frame.width, frame.height)
     width = min(area.width - 4, WIDTH_MAX)
     lines = [line for part in text.split("\n") for line in paragraph(part, width)]
     above, box = area.split_bottom(len(lines) + 2)
-    if at.y >= above.bottom:
+    if anchor.y >= above.bottom:
         box, _ = area.split_top(box.height)
-    paint_sheet(frame, box, fit(title, area.width // 2), lines, legend=[[(keys, "muted")]])
+    paint_popup(frame, box, fit(title, area.width // 2), lines, legend=[[(shortcut_help, "muted")]])

@@ -13,10 +13,10 @@ from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, Key, controls_simulation, format_keys, help_text
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
-from tui.screens.chrome.footer import spell_keys
+from tui.screens.chrome.footer import format_key_label
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.tabs import screen_titles
-from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
+from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, paragraph
 from tui.status.state.system import engine_info, has_suspect_state
 from tui.view.format import counted
 
@@ -69,24 +69,24 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
     """Draw the help popup over a screen. The user can scroll to lines that don't fit."""
     area = body_box(frame.width, frame.height)
     width = min(area.width, _WIDTH_MAX)
-    lines = _lines(scene, screen, width - 4)
-    box = centered(area, width, len(lines) + 2)
+    lines = _help_lines(scene, screen, width - 4)
+    box = centered_box(area, width, len(lines) + 2)
     rows = max(0, box.height - 2)
     frame.scroll_max = max(0, len(lines) - rows)
     start = min(scene.scroll, frame.scroll_max)
     below = frame.scroll_max - start
     legend: list[StyledText] = [[("esc", "accent"), (" close", "muted")]]
     if frame.scroll_max:
-        legend.append([(spell_keys("↑↓", scene), "accent"), (" scroll", "muted")])
+        legend.append([(format_key_label("↑↓", scene), "accent"), (" scroll", "muted")])
     if below:
         legend.append([(f"{counted(below, 'more line')} below", "notice")])
-    frame.cover(0, area.bottom)
-    paint_sheet(
+    frame.remove_click_targets(0, area.bottom)
+    paint_popup(
         frame, box, "Help", lines[start:], subtitle=screen_titles(scene.view)[screen], legend=legend
     )
 
 
-def _is_listed(key: Key, scene: Scene, screen: ScreenName) -> bool:
+def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
     """Return whether a shortcut can work on this screen, for this viewer and this cluster."""
     return (
         bool(key.help)
@@ -100,20 +100,20 @@ def _is_listed(key: Key, scene: Scene, screen: ScreenName) -> bool:
     )
 
 
-def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
-    def shortcuts(keys: list[Key]) -> list[StyledText]:
+def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
+    def shortcut_lines(keys: list[Key]) -> list[StyledText]:
         return [
             line
             for key in keys
-            for line in labelled(
-                spell_keys(format_keys(key, screen), scene),
+            for line in labelled_lines(
+                format_key_label(format_keys(key, screen), scene),
                 help_text(key, scene, screen),
                 _CAP,
                 width,
             )
         ]
 
-    listed = [key for key in KEYS if _is_listed(key, scene, screen)]
+    listed = [key for key in KEYS if _is_shortcut_available(key, scene, screen)]
     main = [key for action in FIRST for key in listed if key.action == action]
     others = [key for key in listed if key not in main]
     tabs = ", ".join(
@@ -121,13 +121,13 @@ def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
         for name, digit in TAB_DIGITS.items()
     )
     sections: dict[str, list[StyledText]] = {
-        "Main shortcuts": [*labelled("1 to 0", tabs, _CAP, width), *shortcuts(main)],
-        "Faults": shortcuts([key for key in others if key.fault]),
-        "Other shortcuts": shortcuts([key for key in others if not key.fault]),
-        "Commands (type : first)": _commands(scene, width),
+        "Main shortcuts": [*labelled_lines("1 to 0", tabs, _CAP, width), *shortcut_lines(main)],
+        "Faults": shortcut_lines([key for key in others if key.fault]),
+        "Other shortcuts": shortcut_lines([key for key in others if not key.fault]),
+        "Commands (type : first)": _command_help_lines(scene, width),
     }
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
-    symbols = _symbols(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
+    symbols = _state_legend_lines(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
     lines = [*paragraph(about[screen], width), *symbols]
     lines += paragraph("To look up a term such as quorum, type :explain quorum.", width, "muted")
     for title, rows in sections.items():
@@ -138,21 +138,21 @@ def _lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
     ]
 
 
-def _commands(scene: Scene, width: int) -> list[StyledText]:
+def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     column = min(COMMAND, width // 3)
     available = [command for command in COMMANDS if scene.can_inject_faults or not command.fault]
     opens_tab = [
         each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"
     ]
     names = ", ".join(command.name for command in opens_tab)
-    lines = labelled("TAB", f"Open a tab by name: {names}", column, width)
+    lines = labelled_lines("TAB", f"Open a tab by name: {names}", column, width)
     for command in available:
         if command not in opens_tab:
-            lines += labelled(command.syntax, command.help, column, width)
+            lines += labelled_lines(command.syntax, command.help, column, width)
     return lines
 
 
-def _symbols(glyphs: Glyphs, width: int, *, suspects: bool) -> list[StyledText]:
+def _state_legend_lines(glyphs: Glyphs, width: int, *, suspects: bool) -> list[StyledText]:
     """Return the legend of the node states."""
     entries: StyledText = [
         (f"{glyphs.alive} alive  ", "alive"),

@@ -14,7 +14,7 @@ def paragraph(text: str, width: int, role: str = "") -> list[StyledText]:
     return [[(line, role)] for line in wrap(text, max(1, width), break_on_hyphens=False)]
 
 
-def labelled(
+def labelled_lines(
     label: str, text: str, column: int, width: int, role: str = "accent"
 ) -> list[StyledText]:
     """Return the lines of a label and its text, which starts in `column`. A long label gets its own line."""
@@ -24,7 +24,7 @@ def labelled(
     return [[(label.ljust(column), role), *rows[0][1:]], *rows[1:]]
 
 
-def paint_sheet(
+def paint_popup(
     frame: Frame,
     box: Box,
     title: str,
@@ -52,11 +52,11 @@ def paint_sheet(
     used = {index for row in sheet.inks for index in row}
     tinted = {index: ink_index(ink_at(index)._replace(bg="sheet.bg")) for index in used}
     sheet.inks = [[tinted[index] for index in row] for row in sheet.inks]
-    frame.cover(box.y, box.height)
+    frame.remove_click_targets(box.y, box.height)
     frame.paste(sheet, box.x, box.y)
 
 
-def centered(area: Box, width: int, height: int) -> Box:
+def centered_box(area: Box, width: int, height: int) -> Box:
     """Return a box of at most this size in the middle of `area`."""
     width, height = min(width, area.width), min(height, area.height)
     x, y = area.x + (area.width - width) // 2, area.y + (area.height - height) // 2

@@ -14,8 +14,8 @@ from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.chrome.footer import paint_footer
-from tui.screens.chrome.indicator import indicator, paint_indicator
-from tui.screens.chrome.prompt import paint_typing
+from tui.screens.chrome.indicator import paint_indicator, playback_indicator
+from tui.screens.chrome.prompt import paint_prompt_overlay
 from tui.screens.chrome.tabs import BAR
 from tui.screens.sheets.sheet import paragraph
 from tui.view.model import NodeView
@@ -34,7 +34,7 @@ def paint_start(
     frame = Frame(width, height)
     frame.text(0, 0, " masterless".ljust(width), "title", bg=BAR, bold=True)
     if scene.frozen:
-        paint_indicator(frame, 0, indicator(scene), BAR)
+        paint_indicator(frame, 0, playback_indicator(scene), BAR)
     nodes = scene.view.nodes.values()
     total = max(expected, len(nodes))
     reporting = sum(node.connected for node in nodes)
@@ -50,18 +50,18 @@ def paint_start(
     y = inner.y + (inner.height - len(lines)) // 2
     if rows in _CIRCLE_ROWS:
         y -= (rows + 1) // 2
-        _paint_circle(frame, scene, Box((width - 2 * rows) // 2, y, 2 * rows, rows), total)
+        _paint_node_circle(frame, scene, Box((width - 2 * rows) // 2, y, 2 * rows, rows), total)
         y += rows + 1
     for row, line in enumerate(lines, y):
         frame.runs((width - len(line[0][0])) // 2, row, line)
     if scene.typing is not None:
-        paint_typing(frame, scene.typing, scene)
+        paint_prompt_overlay(frame, scene.typing, scene)
     else:
         paint_footer(frame, scene, "home", only=() if scene.frozen else ("quit",))
     return frame
 
 
-def _paint_circle(frame: Frame, scene: Scene, box: Box, node_count: int) -> None:
+def _paint_node_circle(frame: Frame, scene: Scene, box: Box, node_count: int) -> None:
     dots = DotRaster(box.width, box.height)
     ink = ink_index(Ink("border"))
     cx, cy = box.width * DOTS_X / 2, box.height * DOTS_Y / 2

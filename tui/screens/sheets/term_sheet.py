@@ -9,8 +9,8 @@ from tui.keys import PROGRAM
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
-from tui.screens.glossary import current_value
-from tui.screens.sheets.sheet import centered, labelled, paint_sheet, paragraph
+from tui.screens.glossary import describe_current_value
+from tui.screens.sheets.sheet import centered_box, labelled_lines, paint_popup, paragraph
 from tui.status.state.observed import count_of, ring_name, shown_ring
 from tui.status.state.system import engine_info
 from tui.terms import TERM_NAMES, Term, look_up, not_found
@@ -19,7 +19,7 @@ _WIDTH_MAX: Final = 88
 _LABEL_WIDTH: Final = 15
 
 
-def paint_term(frame: Frame, scene: Scene, word: str = "") -> None:
+def paint_glossary_popup(frame: Frame, scene: Scene, word: str = "") -> None:
     """Draw a popup that defines a word, by default `scene.term`. If the word is unknown, list the
     known terms.
     """
@@ -31,12 +31,12 @@ def paint_term(frame: Frame, scene: Scene, word: str = "") -> None:
         known = paragraph(f"Terms: {', '.join(TERM_NAMES)}.", width, "muted")
         lines = [*paragraph(not_found(word), width), [], *known]
     else:
-        lines = _term_lines(scene, term, width)
+        lines = _definition_lines(scene, term, width)
     if len(lines) + 2 > area.height:
         lines = [line for line in lines if line]
-    paint_sheet(
+    paint_popup(
         frame,
-        centered(area, width + 4, len(lines) + 2),
+        centered_box(area, width + 4, len(lines) + 2),
         term.name if term is not None else "Glossary",
         lines,
         status=("Glossary",) if term is not None else (),
@@ -44,10 +44,10 @@ def paint_term(frame: Frame, scene: Scene, word: str = "") -> None:
     )
 
 
-def _term_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
+def _definition_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
     details = {
         "In masterless": term.application,
-        "Now": current_value(term.name, scene),
+        "Now": describe_current_value(term.name, scene),
         "See also": ", ".join(term.related),
         "Screen": f"{TAB_DIGITS[term.screen]} {SCREEN_TITLES[term.screen]}" if term.screen else "",
         "Manual": f"{PROGRAM} help {term.page}" if term.page else "",
@@ -57,7 +57,7 @@ def _term_lines(scene: Scene, term: Term, width: int) -> list[StyledText]:
     lines: list[StyledText] = [*paragraph(term.definition, width), []]
     for label, text in details.items():
         if text:
-            lines += labelled(label, text, _LABEL_WIDTH, width, "muted")
+            lines += labelled_lines(label, text, _LABEL_WIDTH, width, "muted")
     return lines
 
 

@@ -33,7 +33,7 @@ def supervised_applications(node: NodeView) -> list[RunningApplication]:
     return [application for application in node.applications if application.processes]
 
 
-def chosen_application(node: NodeView, name: str) -> RunningApplication | None:
+def find_application(node: NodeView, name: str) -> RunningApplication | None:
     """Return the node's application called `name`. If there is none, return the application that
     started last, which is usually the user's own.
     """
@@ -49,7 +49,7 @@ def adjacent_application(view: ClusterView, node: NodeId | None, name: str, step
     node has none.
     """
     node_view = view.nodes.get(node) if node else next(iter(view.nodes.values()), None)
-    current = chosen_application(node_view, name) if node_view is not None else None
+    current = find_application(node_view, name) if node_view is not None else None
     if node_view is None or current is None:
         return ""
     names = [application.name for application in supervised_applications(node_view)]
@@ -69,7 +69,7 @@ def _visible_children(children: list[int], processes: tuple[SupervisedProcess, .
     return [index for index in children if index not in omitted]
 
 
-def tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[TreeLine]:
+def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[TreeLine]:
     """Return the lines of a supervision tree in depth-first order, with a count of any omitted
     children.
     """

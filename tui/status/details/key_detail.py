@@ -24,14 +24,14 @@ from cluster.facts import (
 from cluster.store.ring import key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
-from cluster.values.versions import Context, SiblingShown, join_contexts, replica_of
+from cluster.values.versions import Context, SiblingShown, join_contexts, node_of_actor
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, Tone, counted, joined, latency, listed
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy
 from tui.view.trace import Trace
 
 
-def joined_context(copies: tuple[KeyCopy, ...]) -> Context:
+def merge_causal_contexts(copies: tuple[KeyCopy, ...]) -> Context:
     """Merge the causal contexts (version vectors) of all replicas of a key."""
     known: Context = {}
     for copy in copies:
@@ -40,14 +40,14 @@ def joined_context(copies: tuple[KeyCopy, ...]) -> Context:
     return known
 
 
-def relation(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRelation:
+def compare_with_replicas(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRelation:
     """Compare one replica with all other replicas."""
     if copy.held is None:
         return "unknown"
     context = copy.held.context
     if not context:
         return "nothing"
-    if _covers(context, joined_context(copies)):
+    if _covers(context, merge_causal_contexts(copies)):
         return "newest"
     others = [other.held.context for other in copies if other.held is not None]
     overtaken = any(_covers(other, context) and not _covers(context, other) for other in others)
@@ -64,7 +64,7 @@ def format_context(context: Context) -> str:
     """
     counters: dict[str, list[int]] = {}
     for actor, count in sorted(context.items()):
-        counters.setdefault(replica_of(actor), []).append(count)
+        counters.setdefault(node_of_actor(actor), []).append(count)
     return " ".join(
         f"{node}:{'+'.join(map(str, counts))}" for node, counts in sorted(counters.items())
     )
@@ -113,8 +113,8 @@ def replica_summary(inspection: Inspection, owners: tuple[NodeId, ...]) -> Statu
     replicas: dict[CopyRelation, list[NodeId]] = defaultdict(list)
     for copy in inspection.copies:
         if copy.node in owners:
-            replicas[relation(copy, inspection.copies)].append(copy.node)
-    if not joined_context(inspection.copies):
+            replicas[compare_with_replicas(copy, inspection.copies)].append(copy.node)
+    if not merge_causal_contexts(inspection.copies):
         if silent := replicas["unknown"]:
             text = f"No reachable node stores this key. It might exist, because {joined(silent)} did not respond."
             return StatusLine(text, "warn")
@@ -170,12 +170,12 @@ class KeyEvent(Struct, frozen=True):
 
 def history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -> list[KeyEvent]:
     """Return the known events of a key up to `now`, oldest first."""
-    facts = TraceIndex(trace).of_key(key_in_facts(key))
+    facts = TraceIndex(trace).facts_for_key(key_in_facts(key))
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
     events = sorted((line for line in lines if line is not None), key=_event_sort_key)[
         -KEY_EVENTS_MAX:
     ]
-    return sorted([*_write_events(copies), *events], key=_event_sort_key)
+    return sorted([*_write_history_events(copies), *events], key=_event_sort_key)
 
 
 def key_in_facts(key: str) -> str:
@@ -216,7 +216,7 @@ def _event_sort_key(line: KeyEvent) -> tuple[int, str, str]:
 
 def count_replaced_values(copies: tuple[KeyCopy, ...]) -> int:
     """Return the number of values that were written to the key but that no replica stores any more."""
-    written = sum(joined_context(copies).values())
+    written = sum(merge_causal_contexts(copies).values())
     return max(0, written - len(_stored_siblings(copies)))
 
 
@@ -224,7 +224,7 @@ def _stored_siblings(copies: tuple[KeyCopy, ...]) -> dict[tuple[str, int], Sibli
     return {(s.actor, s.counter): s for c in copies if c.held for s in c.held.siblings}
 
 
-def _write_events(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
+def _write_history_events(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
     """Return a history entry for the write of each stored value of a key. The entry also names the
     replicas on which the value has since been overwritten.
     """

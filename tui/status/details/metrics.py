@@ -19,9 +19,9 @@ from typing import Final, Literal
 from msgspec import Struct
 
 from cluster.config import MembershipConfig
-from cluster.values.snapshot import DurationBuckets, percentile_of
+from cluster.values.snapshot import DurationBuckets, percentile_us
 from tui.view.format import counted, duration
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterSample, ClusterView, Sample
 from tui.view.series import Series, fill_gaps, in_slots, longest_gap, per_second
 from tui.view.trace import FAMILIES, family_totals
@@ -42,7 +42,7 @@ def next_plot(chosen: PlotName | None, step: int) -> PlotName | None:
     return order[(order.index(chosen) + step) % len(order)]
 
 
-def plot_at(target: str) -> PlotName | None:
+def plot_for_click_target(target: str) -> PlotName | None:
     """Return the plot that a click target refers to, or None if the target is not a plot."""
     name = target.removeprefix(PLOT_TARGET_PREFIX)
     return next(
@@ -86,13 +86,13 @@ def changes(view: ClusterView, now: int) -> list[Change]:
     return recent
 
 
-def span_of(changes: list[Change], now: int) -> int:
+def time_axis_span_us(changes: list[Change], now: int) -> int:
     """Return the length of the time axis that fits all the given changes, in microseconds."""
     oldest = now - changes[0].began if changes else 0
     return next((span for span in SPANS_US if oldest < span * 19 // 20), SPAN_US_MAX)
 
 
-def changes_edge(now: int, span_us: int, columns: int) -> int:
+def change_chart_end_us(now: int, span_us: int, columns: int) -> int:
     """Return the time at the right edge of the chart of membership changes.
 
     The edge is the end of the current time slot. A new change is therefore visible immediately, and
@@ -118,7 +118,7 @@ def slots(changes: list[Change], end: int, span_us: int, columns: int) -> list[l
     return [completed, spreading]
 
 
-def changes_text(changes: list[Change], *, median: bool = True) -> str:
+def convergence_summary(changes: list[Change], *, median: bool = True) -> str:
     """Summarize how long membership changes took to spread."""
     if not changes:
         return ""
@@ -135,7 +135,7 @@ def changes_text(changes: list[Change], *, median: bool = True) -> str:
 # --- theoretical gossip convergence ---------------------------------------------------------------
 #
 # `gossip_forecast` returns the expected time at which each additional node receives an update, and
-# `gossip_limit_us` the time by which all nodes should have it. Both model only gossip rounds over
+# `max_gossip_spread_us` the time by which all nodes should have it. Both model only gossip rounds over
 # lossless links. Updates that are piggybacked on probes or exchanged by push-pull spread faster.
 
 NODES_MAX: Final = 4_096
@@ -162,7 +162,7 @@ class GossipForecast(Struct, frozen=True):
         return len(self.times_us)
 
     @property
-    def half_us(self) -> int:
+    def time_to_half_us(self) -> int:
         """Expected time in microseconds until half of the nodes, rounded up, have the update."""
         return self.times_us[(self.nodes + 1) // 2 - 1]
 
@@ -172,9 +172,9 @@ class GossipForecast(Struct, frozen=True):
         return self.times_us[-1]
 
 
-def gossip_forecast(nodes: int, others: int, config: MembershipConfig) -> GossipForecast | None:
+def gossip_forecast(nodes: int, peer_count: int, config: MembershipConfig) -> GossipForecast | None:
     """Predict how an update spreads among `nodes` nodes, each of which selects its targets from
-    `others` peers.
+    `peer_count` peers.
 
     The model is the simple stochastic epidemic (N. T. J. Bailey, "A simple stochastic epidemic",
     Biometrika 37, 1950). For large n, its mean is the logistic curve that SWIM (section 4.1) and
@@ -196,19 +196,19 @@ def gossip_forecast(nodes: int, others: int, config: MembershipConfig) -> Gossip
     """
     if not 2 <= nodes <= NODES_MAX or config.gossip_fanout < 1:
         return None
-    others = max(others, nodes - 1)
-    fanout = min(config.gossip_fanout, others)
-    if fanout == others:
+    peer_count = max(peer_count, nodes - 1)
+    fanout = min(config.gossip_fanout, peer_count)
+    if fanout == peer_count:
         at_once = config.gossip_period_us // 2
         return GossipForecast((0, *[at_once] * (nodes - 1)), fanout, config.gossip_period_us)
-    wait = others * config.gossip_period_us / fanout
+    wait = peer_count * config.gossip_period_us / fanout
     times = [0.0]
     for informed in range(1, nodes):
         times.append(times[-1] + wait / (informed * (nodes - informed)))
     return GossipForecast(tuple(round(t) for t in times), fanout, config.gossip_period_us)
 
 
-def gossip_limit_us(nodes: int, config: MembershipConfig) -> int:
+def max_gossip_spread_us(nodes: int, config: MembershipConfig) -> int:
     """Return the time in microseconds for gossip to reach all nodes at full fanout, plus a margin
     of two rounds.
     """
@@ -259,11 +259,11 @@ def _slot_width_us(columns: int) -> int:
 
 RequestKind = Literal["put", "get"]
 _PERCENTILES: Final = ((99, "p99", "owner1"), (95, "p95", "owner4"), (50, "p50", "owner0"))
-_CURVES: Final = Memo[list[Curve]](64)
+_CURVES: Final = IdentityCache[list[Curve]](64)
 """Cache of the curves of the last few frames."""
 
 
-def latencies(
+def latency_curves(
     view: ClusterView, now: int, columns: int, kind: RequestKind, plot_index: int = 0
 ) -> list[Curve]:
     """Return the cluster-wide latency percentiles in milliseconds. Slots without requests are gaps."""
@@ -282,7 +282,7 @@ def _percentiles(rows: list[Sequence[DurationBuckets | None]], columns: int) -> 
         return []
     curves: list[Curve] = []
     for percent, label, role in _PERCENTILES:
-        values = [percentile_of(t, percent) / 1_000 if t else None for t in merged]
+        values = [percentile_us(t, percent) / 1_000 if t else None for t in merged]
         curves.append(Curve(label, tuple(fill_gaps(values)), role))
     return curves
 
@@ -341,10 +341,10 @@ def throughput(view: ClusterView, now: int, columns: int, plot_index: int = 0) -
             if n.samples
         ]
     gap = longest_gap(view.nodes.values(), span[2])
-    return _CURVES.of(rows, ("answers", gap), lambda: _throughput_curves(rows, columns, gap))
+    return _CURVES.of(rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap))
 
 
-def _throughput_curves(
+def _build_throughput_curves(
     rows: list[Sequence[Sequence[float] | None]], columns: int, gap: int
 ) -> list[Curve]:
     succeeded, failed = (_sum_across_nodes(rows, index, columns, gap) for index in (0, 1))
@@ -446,14 +446,14 @@ def gauge_curves(
 
     rows = [in_slots(n.samples, span, gauge, mean) for n in view.nodes.values() if n.samples]
 
-    def combined() -> list[Curve]:
+    def combine_across_nodes() -> list[Curve]:
         gap = longest_gap(view.nodes.values(), span[2])
         filled = (fill_gaps(row, gap) for row in rows)
         slots = ([v for v in slot if v is not None] for slot in zip(*filled, strict=True))
         values = tuple(gauge.combine(slot) if slot else None for slot in slots)
         return [Curve(gauge.word, values, "accent")] if any(values) else []
 
-    return _CURVES.of(rows, gauge, combined)
+    return _CURVES.of(rows, gauge, combine_across_nodes)
 
 
 def node_counts(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.status.health.alarms import alarms
-from tui.status.health.findings import assess
+from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
 from tui.status.state.legacy_findings import is_legacy
 from tui.status.state.system import engine_info, traits_of
@@ -17,7 +17,7 @@ from tui.view.format import joined
 from tui.view.model import ClusterView
 
 
-def reason_text(view: ClusterView, finding: Finding) -> str:
+def full_finding_text(view: ClusterView, finding: Finding) -> str:
     """Return the full description of a problem or notice.
 
     The remark that clients are still being served is kept only if an external system's adapter
@@ -43,7 +43,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     instead.
     """
     if engine_info(view) is None:
-        assessment = assess(view, now)
+        assessment = assess_health(view, now)
         if (alarm := assessment.alarm("http-fails")) and (failing := alarm.nodes):
             endpoints = "its HTTP API" if len(failing) == 1 else "their HTTP APIs"
             restart = f"restart {joined(failing)}"
@@ -66,7 +66,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         reminders = (f for f in view.findings if f.code == "recovery-progress" and f.next_step)
         steps = [step for each in reminders for step in (each.next_step, each.short_step)]
         return [*outlooks, *(_action_texts(steps, "Next step") if steps else ())]
-    texts = (reason_text(view, unexplained[0]), headline(unexplained[0], brief=True))
+    texts = (full_finding_text(view, unexplained[0]), headline(unexplained[0], brief=True))
     return [*outlooks, *(f"Unresolved: {text}." for text in texts), "A problem is unresolved."]
 
 

@@ -20,7 +20,7 @@ from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.member_views import seen_alive_by
 from tui.status.stories.story import LATE_US
 from tui.view.format import StatusLine, Tone, counted, duration, listed
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView, Sample
 from tui.view.series import mean, operations, per_second, slowest_us
 
@@ -35,29 +35,29 @@ SLOW_LEAST_US: Final = 8_000
 """A p99 below this many microseconds is never reported as slow."""
 
 
-class Trend(Struct, frozen=True):
+class MetricTrend(Struct, frozen=True):
     """The current and the usual value of a metric. Each is -1 if nothing was measured."""
 
     now: float
     usual: float
 
     @property
-    def grown(self) -> float:
+    def ratio_to_usual(self) -> float:
         """The ratio of the current value to the usual value, or 1 if either is unknown."""
         return self.now / self.usual if self.usual > 0 and self.now >= 0 else 1.0
 
 
-def trend(node: NodeView, now: int, value: Callable[[Sample], float]) -> Trend:
-    """Return the current and the usual value of one of a node's metrics. `value` extracts the
+def trend(node: NodeView, now: int, metric: Callable[[Sample], float]) -> MetricTrend:
+    """Return the current and the usual value of one of a node's metrics. `metric` extracts the
     metric from a sample.
     """
-    fresh = [value(s) for s in node.samples if s.at > now - NOW_US]
-    before = [value(s) for s in node.samples if s.at <= now - 2 * NOW_US]
+    fresh = [metric(s) for s in node.samples if s.at > now - NOW_US]
+    before = [metric(s) for s in node.samples if s.at <= now - 2 * NOW_US]
     usual = mean(before) if len(before) >= USUAL_LEAST else -1.0
-    return Trend(mean(fresh) if fresh else -1.0, usual)
+    return MetricTrend(mean(fresh) if fresh else -1.0, usual)
 
 
-def puts(sample: Sample) -> float:
+def puts_per_second(sample: Sample) -> float:
     """Return the number of writes per second."""
     return per_second(sample, sample.rates.puts)
 
@@ -67,7 +67,7 @@ def gets(sample: Sample) -> float:
     return per_second(sample, sample.rates.gets)
 
 
-def median_ms(sample: Sample) -> float:
+def median_latency_ms(sample: Sample) -> float:
     """Return the higher of the median read and write latencies, in milliseconds."""
     return max(sample.rates.put_p50_us, sample.rates.get_p50_us) / 1_000
 
@@ -82,12 +82,12 @@ def hints(sample: Sample) -> float:
     return float(sample.hints)
 
 
-def messages(sample: Sample) -> float:
+def messages_per_second(sample: Sample) -> float:
     """Return the number of messages sent per second."""
     return per_second(sample, sum(sample.sent.values()))
 
 
-def lag_ms(sample: Sample) -> float:
+def event_loop_lag_ms(sample: Sample) -> float:
     """Return the maximum event loop lag, in milliseconds."""
     return sample.lag_us / 1_000
 
@@ -97,12 +97,12 @@ def memory_mb(sample: Sample) -> float:
     return sample.resident_bytes / 1_000_000
 
 
-def disk_kb(sample: Sample) -> float:
+def disk_kb_per_second(sample: Sample) -> float:
     """Return the kilobytes written to disk per second."""
     return per_second(sample, sample.disk_bytes) / 1_000
 
 
-def network_kb(sample: Sample) -> float:
+def network_kb_per_second(sample: Sample) -> float:
     """Return the kilobytes sent over the network per second."""
     return per_second(sample, sample.bytes_out) / 1_000
 
@@ -123,15 +123,15 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
             "bad",
             [
                 f"cannot write to its disk ({disk_cause(node.disk_error, node.disk_cause)})",
-                *_activity_clauses(node, now),
+                *_activity_phrases(node, now),
             ],
         )
     elif not is_live(node, now) or not state.healthy:
-        parts = _absence_clauses(view, node, membership, now)
+        parts = _down_node_phrases(view, node, membership, now)
     else:
-        parts = _activity_clauses(node, now)
+        parts = _activity_phrases(node, now)
         if not parts:
-            parts = _healthy_clauses(view, node, membership, now)
+            parts = _healthy_node_phrases(view, node, membership, now)
         elif node.hints or node.receiving or node.drain is not None:
             tone = "warn"
     short = f"{name} {_join_clauses(parts[:2])}"
@@ -143,7 +143,7 @@ def _join_clauses(parts: list[str]) -> str:
     return " and ".join(filter(None, (", ".join(parts[:-1]), parts[-1])))
 
 
-def _absence_clauses(
+def _down_node_phrases(
     view: ClusterView, node: NodeView, membership: Agreement, now: int
 ) -> list[str]:
     state = state_of(node, membership, now)
@@ -166,7 +166,7 @@ def _absence_clauses(
     return parts
 
 
-def _activity_clauses(node: NodeView, now: int) -> list[str]:
+def _activity_phrases(node: NodeView, now: int) -> list[str]:
     parts: list[str] = []
     if node.drain is not None:
         parts.append("is drained" if node.drain.done else "is draining")
@@ -181,16 +181,16 @@ def _activity_clauses(node: NodeView, now: int) -> list[str]:
         oldest = min(hint.oldest_at for hint in node.hints)
         parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
     load, p99 = trend(node, now, operations), trend(node, now, slowest_ms)
-    if load.grown >= BUSIER and load.now >= 1:
-        parts.append(f"has {load.grown:.1f}× its usual load")
-    if p99.grown >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
+    if load.ratio_to_usual >= BUSIER and load.now >= 1:
+        parts.append(f"has {load.ratio_to_usual:.1f}× its usual load")
+    if p99.ratio_to_usual >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
         parts.append(f"has a p99 of {p99.now:.0f} ms (usually {p99.usual:.0f} ms)")
     if node.health:
         parts.append("has slowed its failure detector")
     return parts
 
 
-def _healthy_clauses(
+def _healthy_node_phrases(
     view: ClusterView, node: NodeView, membership: Agreement, now: int
 ) -> list[str]:
     alive, peers = seen_alive_by(view, membership, node.name)
@@ -223,7 +223,7 @@ def hints_stored_for(view: ClusterView, name: NodeId, membership: Agreement) -> 
 
 # --- rooms, partitions and traffic ---------------------------------------------------------------
 
-_ROOMS: Final = Memo[tuple[str, ...]](64)
+_ROOMS: Final = IdentityCache[tuple[str, ...]](64)
 NAMED: Final = 8
 
 
@@ -233,7 +233,7 @@ def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
     if not count:
         return 0, ()
 
-    def find() -> tuple[str, ...]:
+    def first_room_names() -> tuple[str, ...]:
         room_names = (
             room.name
             for room in view.rooms.by_name.values()
@@ -241,7 +241,7 @@ def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
         )
         return tuple(islice(room_names, NAMED))
 
-    return count, _ROOMS.get(view.rooms.by_name, name, find)
+    return count, _ROOMS.get(view.rooms.by_name, name, first_room_names)
 
 
 def owned_partitions(view: ClusterView, name: NodeId, now: int) -> list[list[int]]:

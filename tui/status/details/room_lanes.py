@@ -41,14 +41,16 @@ class RoomCell(NamedTuple):
     """The node to which the room is moving or has moved."""
 
 
-def lanes(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, list[RoomCell]]:
+def room_cells_by_node(
+    view: ClusterView, now: int, membership: Agreement
+) -> dict[NodeId, list[RoomCell]]:
     """Return the rooms to display for each node, sorted by their position on the hash ring. The
     nodes keep the order of the cluster view.
     """
     alive = room_host_liveness(view, now, membership)
     rooms = view.rooms
     cells_by_node: dict[NodeId, list[RoomCell]] = {name: [] for name in view.nodes}
-    arrivals = _recent_arrivals(view, now)
+    arrivals = _recently_finished_moves(view, now)
     epochs = {name: view.nodes[name].epoch for name, counts in alive.items() if counts}
     for name, room in rooms.by_name.items():
         if len(room.instances) == 1:
@@ -60,7 +62,7 @@ def lanes(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, li
                 continue
             lane = cells_by_node.get(node)
             if lane is not None:
-                mark = _instance_mark(view, place, alive, arrivals, room.name)
+                mark = _instance_display_state(view, place, alive, arrivals, room.name)
                 lane.append(RoomCell(room.ring_position, room.name, mark, place.to))
         elif room.instances:
             _add_instance_cells(view, room, alive, cells_by_node, arrivals)
@@ -75,7 +77,7 @@ def lanes(view: ClusterView, now: int, membership: Agreement) -> dict[NodeId, li
     return cells_by_node
 
 
-def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[RoomMove]]:
+def current_room_moves(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[RoomMove]]:
     """Return the room moves that are in progress or have just finished.
 
     The moves are grouped by (source node, destination node), and the oldest group comes first.
@@ -88,7 +90,7 @@ def moving_now(view: ClusterView, now: int) -> dict[tuple[NodeId, NodeId], list[
     return routes
 
 
-def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
+def _recently_finished_moves(view: ClusterView, now: int) -> dict[str, RoomMove]:
     """Return the moves that completed within the last `LINGER_US`, by room name."""
     return {
         move.room: move
@@ -97,7 +99,7 @@ def _recent_arrivals(view: ClusterView, now: int) -> dict[str, RoomMove]:
     }
 
 
-def _instance_mark(
+def _instance_display_state(
     view: ClusterView,
     instance: RoomInstance,
     alive: dict[NodeId, bool],
@@ -129,7 +131,7 @@ def _add_instance_cells(
         lane = cells_by_node.get(place.node)
         if lane is None:
             continue
-        mark = _instance_mark(view, place, alive, arrivals, room.name)
+        mark = _instance_display_state(view, place, alive, arrivals, room.name)
         if mark == "orphan" and served:
             mark = "behind"
         elif mark == "moving" and place.to in served:
@@ -148,7 +150,7 @@ def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step:
     """
     order: list[str] = []
     first = ""
-    for name, lane in lanes(view, now, agreement(view, now)).items():
+    for name, lane in room_cells_by_node(view, now, agreement(view, now)).items():
         selectable = [cell.room for cell in lane if cell.mark not in ("left", "behind")]
         if name == node and selectable:
             first = selectable[0 if step > 0 else -1]
@@ -160,7 +162,7 @@ def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step:
     return order[(order.index(room) + step) % len(order)]
 
 
-class Home(NamedTuple):
+class RoomPlacement(NamedTuple):
     """The partition and the node to which the ring assigns a room."""
 
     partition: int
@@ -169,7 +171,7 @@ class Home(NamedTuple):
     """The first available owner of the partition, or the first owner if none is available."""
 
 
-def home_of(view: ClusterView, room: str, now: int) -> Home | None:
+def locate_room(view: ClusterView, room: str, now: int) -> RoomPlacement | None:
     """Return the node to which the current ring assigns a room, or None if there is no ring."""
     ring = common_ring(view.nodes, now)
     if ring is None:
@@ -178,4 +180,4 @@ def home_of(view: ClusterView, room: str, now: int) -> Home | None:
     membership = agreement(view, now)
     owners = [ring.members[index] for index in ring.owners[partition]]
     available = [n for n in owners if n in view.nodes and serves(view.nodes[n], membership)]
-    return Home(partition, ring.partitions, (available or owners)[0])
+    return RoomPlacement(partition, ring.partitions, (available or owners)[0])

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.findings import AlarmCode, Finding, NoticeCode
-from tui.status.health.findings import assess
+from tui.status.health.findings import assess_health
 from tui.view.model import ClusterView
 
 WORDS: Final[dict[AlarmCode, str]] = {
@@ -53,4 +53,4 @@ NOTICES: Final[dict[NoticeCode, str]] = {
 
 def alarms(view: ClusterView, now: int) -> tuple[Finding, ...]:
     """Return the findings that need an operator's action, the worst first."""
-    return assess(view, now).alarms
+    return assess_health(view, now).alarms

@@ -25,7 +25,7 @@ SHORT_NAMES_MAX: Final = 3
 """The most nodes that a short text lists by name."""
 
 
-def diagnose(
+def build_alarm(
     code: AlarmCode,
     subcode: Cause,
     nodes: Iterable[NodeId],

@@ -14,7 +14,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import MemberState, NodeId, natural_order
 from cluster.values.snapshot import RingTable
-from tui.status.health.incidents import audit_was_early
+from tui.status.health.incidents import audit_preceded_recovery
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code
 from tui.status.health.secrets import find_secret_mismatch
@@ -23,8 +23,8 @@ from tui.status.health.voter_checks import check_voters, explain_missing_master
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import (
     common_ring,
-    failing,
     gone,
+    nodes_failing_operations,
     partitions_by_replica_count,
     refuses_writes,
     serves,
@@ -32,7 +32,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.legacy_findings import upgrade
 from tui.status.state.masters import architecture_of, leaders
-from tui.status.state.observed import availability, is_uninspected, percent, ring_title
+from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
 from tui.status.state.system import engine_info, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.view.format import joined
@@ -51,7 +51,7 @@ _RISKS: Final = UNHEALTHY_STATES | {"members-differ", "rings-differ"}
 _RANK: Final[dict[str, int]] = {code: rank for rank, code in enumerate(get_args(AlarmCode))}
 
 
-def run_checks(
+def run_health_checks(
     view: ClusterView, membership: Agreement, now: int, *, requests_fail: bool
 ) -> list[Finding]:
     """Run all health checks and return the alarms, most severe first.
@@ -62,14 +62,14 @@ def run_checks(
     reported = [finding for finding in view.findings if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not membership.observers:
-        return [*reported, *own, *([] if is_uninspected(view) else [_no_reports_alarm(view)])]
+        return [*reported, *own, *([] if is_adapter_detached(view) else [_no_reports_alarm(view)])]
     own += check_network(view, membership)
     own += present(
         check_key_availability(view, membership, now)
         or check_failing_operations(view, membership, now),
-        _range_alarm(view, now),
+        _range_quorum_alarm(view, now),
         _no_master_alarm(view, membership, now),
-        _split_alarm(view, membership, now) or _unconnected_alarm(view, membership),
+        _split_alarm(view, membership, now) or _unconnected_nodes_alarm(view, membership),
         *(
             _member_state_alarm(view, now, state, names)
             for state, names in unhealthy_members(view, now).items()
@@ -93,24 +93,24 @@ def run_checks(
 def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
     alarms: list[Finding] = []
     load = view.load
-    if load is not None and load.unreadable > 0 and not audit_was_early(view):
+    if load is not None and load.unreadable > 0 and not audit_preceded_recovery(view):
         impact = f"{load.unreadable:,} acknowledged writes are lost"
         writes = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
         alarms.append(restate(alarm, f"Data loss: {writes} cannot be read", f"{writes} are lost"))
     if names := lost_disks(view, now):
-        impact, cause = "Keys might be lost", empty_disks_text(names, len(names))
+        impact, cause = "Keys might be lost", lost_data_text(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
-        summary = f"{impact}: {empty_disks_text(names)}"
+        summary = f"{impact}: {lost_data_text(names)}"
         alarms.append(restate(alarm, summary, f"{impact}: {joined(names)} lost their data"))
     return alarms
 
 
-def _range_alarm(view: ClusterView, now: int) -> Finding | None:
+def _range_quorum_alarm(view: ClusterView, now: int) -> Finding | None:
     """Return an alarm about the worst named ring if one of its ranges has no quorum."""
     if traits_of(view.nodes).checks_quorum:
         return None
-    states = [(ring, availability(view, now, ring.layout)) for ring in view.observed.rings]
+    states = [(ring, ring_availability(view, now, ring.layout)) for ring in view.observed.rings]
     ring, state = max(states, key=lambda pair: pair[1].critical.fraction, default=(None, None))
     if ring is None or state is None or not state.critical.ranges:
         return None
@@ -129,7 +129,7 @@ def _no_master_alarm(view: ClusterView, membership: Agreement, now: int) -> Find
     return Finding("no-master", impact, nodes=leaders(view, now), subcode="not-followed")
 
 
-def _unconnected_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+def _unconnected_nodes_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
     impact = unconnected_nodes_text(view, membership.observers)
     return (
         Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
@@ -144,7 +144,7 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     """
     code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
     if code == "writes-refused":
-        impact = f"Writes fail: {disks_refuse(names, len(names))} them"
+        impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
     return Finding(code, impact, nodes=tuple(names), subcode=state)
 
 
@@ -168,7 +168,7 @@ def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | N
             nodes=dissenters,
             subcode="members-differ",
         )
-    if len(rings(view, membership)) > 1 and not nodes_with_different_table(view, membership):
+    if len(rings(view, membership)) > 1 and not nodes_with_minority_table(view, membership):
         return Finding(
             "views-differ", f"{len(rings(view, membership))} {RINGS}", subcode="rings-differ"
         )
@@ -189,7 +189,7 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     return tuple(sorted(new, key=natural_order))
 
 
-def empty_disks_text(names: tuple[NodeId, ...], limit: int = 5) -> str:
+def lost_data_text(names: tuple[NodeId, ...], limit: int = 5) -> str:
     """Describe nodes that lost their data at the same time, without a final period."""
     return f"{joined(names, limit)} restarted together with empty data directories"
 
@@ -226,19 +226,19 @@ RINGS: Final = "different rings are in use"
 def _alarm_code_for(view: ClusterView, now: int, state: str, names: list[NodeId]) -> AlarmCode:
     if state != "refusing":
         return "member-away"
-    return "writes-refused" if too_few_disks(view, now, names) else "copies-missing"
+    return "writes-refused" if lacks_writable_disk_quorum(view, now, names) else "copies-missing"
 
 
-def too_few_disks(view: ClusterView, now: int, refusing: list[NodeId]) -> bool:
-    """Return whether too few disks accept writes to form a write quorum. `refusing` lists the nodes
+def lacks_writable_disk_quorum(view: ClusterView, now: int, rejecting_nodes: list[NodeId]) -> bool:
+    """Return whether too few disks accept writes to form a write quorum. `rejecting_nodes` lists the nodes
     whose disks reject writes.
     """
     live = sum(is_live(node, now) for node in view.nodes.values())
     needed = max((node.write_quorum for node in view.nodes.values()), default=0)
-    return live - len(refusing) < needed
+    return live - len(rejecting_nodes) < needed
 
 
-def disks_refuse(names: list[NodeId], limit: int = 5) -> str:
+def disks_reject_phrase(names: list[NodeId], limit: int = 5) -> str:
     """Return the start of a sentence about failing disks, such as "n1's disk rejects" or "the disks
     of n1 and n2 reject".
 
@@ -308,10 +308,10 @@ def _api_failure(view: ClusterView, names: list[NodeId], limit: int = 5) -> tupl
     return f"{joined(names, limit)} are not serving clients", f"their HTTP APIs {symptom}"
 
 
-def api_failure_text(stored: str) -> str:
+def api_failure_text(failure_code: str) -> str:
     """Return the display text for a stored value of `NodeView.window_fails`."""
     texts = {REFUSES: "refuses connections", HANGS: "accepts connections but does not respond"}
-    return texts.get(stored, stored)
+    return texts.get(failure_code, failure_code)
 
 
 def rings(view: ClusterView, membership: Agreement) -> set[str]:
@@ -320,7 +320,7 @@ def rings(view: ClusterView, membership: Agreement) -> set[str]:
     return {ring.digest for ring in tables if ring is not None}
 
 
-def nodes_with_different_table(view: ClusterView, membership: Agreement) -> list[NodeId]:
+def nodes_with_minority_table(view: ClusterView, membership: Agreement) -> list[NodeId]:
     """Return the nodes whose table of partition masters differs from that of the majority.
 
     A difference alone raises no alarm, because nodes update their tables one at a time whenever a
@@ -361,7 +361,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
         below_quorum = sum(counts[: max(reads, writes, 1)])
         if not below_quorum:
             return None
-        share = _share_of_keys(below_quorum, ring.partitions)
+        share = _format_key_share(below_quorum, ring.partitions)
         verb = "has" if below_quorum == ring.partitions else "have"
         text = f"{share} {verb} too few replicas for a quorum"
         return _too_few_owners_alarm("below-quorum", text)
@@ -378,7 +378,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
         return None
-    text = f"{_share_of_keys(unreadable, ring.partitions)} cannot be read"
+    text = f"{_format_key_share(unreadable, ring.partitions)} cannot be read"
     if unreadable == ring.partitions:
         text = "No key can be read"
     if unreadable == counts[0]:
@@ -406,7 +406,7 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
     No alarm is raised if a known problem already explains the failures: the cluster is split, too
     few nodes or disks remain, or a node is dead, has just returned or has a different secret.
     """
-    nodes = failing(view.nodes, now)
+    nodes = nodes_failing_operations(view.nodes, now)
     refusing = [node.name for node in view.nodes.values() if refuses_writes(node, now)]
     if (
         not nodes
@@ -416,7 +416,7 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
         or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
         or find_secret_mismatch(view, membership, now) is not None
         or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))
-        or (refusing and too_few_disks(view, now, refusing))
+        or (refusing and lacks_writable_disk_quorum(view, now, refusing))
         or check_key_availability(view, membership, now) is not None
     ):
         return None
@@ -475,7 +475,7 @@ def _count_unreadable_partitions(
     return unreadable
 
 
-def _share_of_keys(partitions: int, total: int) -> str:
+def _format_key_share(partitions: int, total: int) -> str:
     if partitions == total:
         return "Every key"
     return f"About {max(1, round(100 * partitions / total))} % of keys"

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final, Literal
 
 from cluster.values.findings import Finding
-from tui.status.health.findings import assess
+from tui.status.health.findings import assess_health
 from tui.status.state.system import traits_of
 from tui.view.model import ClusterView
 
@@ -38,8 +38,8 @@ _RETURNING: Final = ("node-returning", "node-back", "several-failed/all-back")
 
 def cluster_state(view: ClusterView, now: int) -> ClusterState:
     """Return the state of the cluster at time `now`."""
-    assessment = assess(view, now)
-    present = {key for finding in assessment.findings for key in _keys(finding)}
+    assessment = assess_health(view, now)
+    present = {key for finding in assessment.findings for key in _code_lookup_keys(finding)}
     if "nobody-reports" in present:
         launched = any(node.process in ("starting", "running") for node in view.nodes.values())
         return "STARTING" if launched and assessment.tone == "plain" else "NO DATA"
@@ -67,5 +67,5 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
     return "RECOVERING" if returning and assessment.tone == "warn" else "DEGRADED"
 
 
-def _keys(finding: Finding) -> tuple[str, str]:
+def _code_lookup_keys(finding: Finding) -> tuple[str, str]:
     return finding.code, f"{finding.code}/{finding.subcode}"

@@ -11,22 +11,22 @@ from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from cluster.analysis.node_clocks import significant_offset
+from cluster.analysis.node_clocks import significant_offset_us
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.causes import CAUSES
-from tui.status.health.checks import MEMBER_STATES, nodes_with_different_table, run_checks
-from tui.status.health.incidents import accusations, audit_was_early
-from tui.status.health.refusals import add_refusals, low_success_rate
-from tui.status.health.rooms import with_rooms
+from tui.status.health.checks import MEMBER_STATES, nodes_with_minority_table, run_health_checks
+from tui.status.health.incidents import accusations, audit_preceded_recovery
+from tui.status.health.refusals import add_refusals, success_rate_if_low
+from tui.status.health.rooms import add_room_findings
 from tui.status.health.situation import (
     VerdictContext,
     describe_absent,
-    describe_situation,
+    describe_cluster_health,
     describe_startup,
     lacking_replicas,
 )
-from tui.status.health.statements import REPLICA_CODES, identity, present, statement
+from tui.status.health.statements import REPLICA_CODES, finding_key, present, statement
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import gone, partitions_by_replica_count
 from tui.status.state.masters import architecture_of
@@ -35,7 +35,7 @@ from tui.status.state.system import engine_info
 from tui.status.text.event_log import clock_text
 from tui.status.text.external_systems import JOIN_DATA, diverged_data
 from tui.view.format import Tone, capitalized, counted, duration, joined
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 LOST_US: Final = 10_000_000
@@ -79,32 +79,32 @@ class _Draft(NamedTuple):
     line: list[Finding]
     lead: int
 
-    def preceded_by(self, alarm: Finding, lead: int) -> _Draft:
+    def with_leading_alarm(self, alarm: Finding, lead: int) -> _Draft:
         """Return a copy of the draft status line with a more severe alarm at the start. The count
         of available replicas is removed.
         """
         return _Draft("bad", [alarm, *_without_replicas(self.line)], lead)
 
 
-_ASSESSMENTS: Final = Memo[Assessment](8)
+_ASSESSMENTS: Final = IdentityCache[Assessment](8)
 
 
 def findings(view: ClusterView, now: int) -> tuple[Finding, ...]:
     """Return all findings about the cluster at time `now`, most important first."""
-    return assess(view, now).findings
+    return assess_health(view, now).findings
 
 
-def assess(view: ClusterView, now: int) -> Assessment:
+def assess_health(view: ClusterView, now: int) -> Assessment:
     """Assess the cluster's health at time `now`. Return all problems and notices, and their order
     in the status line.
     """
-    return _ASSESSMENTS.get(view, now, lambda: _assess(view, now))
+    return _ASSESSMENTS.get(view, now, lambda: _compute_assessment(view, now))
 
 
-def _assess(view: ClusterView, now: int) -> Assessment:
+def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     membership = agreement(view, now)
-    alarms = run_checks(
-        view, membership, now, requests_fail=low_success_rate(view, now) is not None
+    alarms = run_health_checks(
+        view, membership, now, requests_fail=success_rate_if_low(view, now) is not None
     )
     case = VerdictContext(
         view,
@@ -114,9 +114,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
         gone(view, membership),
         alarms,
     )
-    situation = _add_reported(case, *describe_situation(case))
-    draft = _add_service(case, situation) if membership.observers else situation
-    tone, line, lead = _add_losses(case, _add_causes(case, draft))
+    situation = _add_reported(case, *describe_cluster_health(case))
+    draft = _add_availability_findings(case, situation) if membership.observers else situation
+    tone, line, lead = _add_data_loss_warnings(case, _add_root_cause_alarms(case, draft))
     if view.lost and now - view.lost_at < LOST_US:
         events = counted(view.lost, "event")
         line = [
@@ -133,9 +133,9 @@ def _assess(view: ClusterView, now: int) -> Assessment:
     line = [*skipped, *line] if tone == "good" else [*line, *skipped]
     if tone == "good" and (case.gone or alarms or skipped):
         tone = "warn"
-    restated = {identity(finding): finding for finding in line if finding.alarm}
-    case = case._replace(alarms=[restated.get(identity(finding), finding) for finding in alarms])
-    extra = [*_extra_findings(case), *skipped]
+    restated = {finding_key(finding): finding for finding in line if finding.alarm}
+    case = case._replace(alarms=[restated.get(finding_key(finding), finding) for finding in alarms])
+    extra = [*_summary_only_findings(case), *skipped]
     notices = (finding for finding in (*line, *extra, *view.findings) if not finding.alarm)
     return Assessment(
         findings=(*case.alarms, *dict.fromkeys(notices)),
@@ -175,11 +175,11 @@ def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _
     return _Draft("warn" if is_unknown else "bad", [*alarms, *line], len(alarms))
 
 
-def _add_service(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = context.view, context.now
     own = [finding for finding in context.alarms if finding not in view.findings]
-    tone, before = with_rooms(view, now, draft.tone, draft.line)
+    tone, before = add_room_findings(view, now, draft.tone, draft.line)
     tone, line = add_refusals(view, now, tone, before, own)
     draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
     refused = next((finding for finding in own if finding.code == "too-few-owners"), None)
@@ -194,10 +194,10 @@ def _add_service(context: VerdictContext, draft: _Draft) -> _Draft:
         )
     if is_explained:
         return draft
-    return draft.preceded_by(refused, draft.lead + 1)
+    return draft.with_leading_alarm(refused, draft.lead + 1)
 
 
-def _add_causes(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_root_cause_alarms(context: VerdictContext, draft: _Draft) -> _Draft:
     """Add the alarms that identify a root cause to the draft status line.
 
     An alarm that doesn't affect clients yet is placed after any more severe problem.
@@ -223,14 +223,14 @@ def _add_causes(context: VerdictContext, draft: _Draft) -> _Draft:
     return draft._replace(line=[*line[:1], *causes, *line[1:]])
 
 
-def _add_losses(context: VerdictContext, draft: _Draft) -> _Draft:
+def _add_data_loss_warnings(context: VerdictContext, draft: _Draft) -> _Draft:
     """Put warnings about data loss at the start of the status line. They cover acknowledged writes
     that are lost or might be lost.
     """
     view, load, lead = context.view, context.view.load, max(draft.lead, 1)
     if lost := context.alarm("audit-failed"):
         draft = _Draft("bad", [lost, *draft.line], lead)
-    elif load is not None and load.unreadable > 0 and audit_was_early(view):
+    elif load is not None and load.unreadable > 0 and audit_preceded_recovery(view):
         share, age = (
             f"{load.unreadable:,} of {load.audited:,}",
             duration(context.now - view.audited_at),
@@ -243,11 +243,11 @@ def _add_losses(context: VerdictContext, draft: _Draft) -> _Draft:
         )
         draft = _Draft("bad" if draft.tone == "bad" else "warn", [early, *draft.line], lead)
     if disks := context.alarm("new-disks"):
-        draft = draft.preceded_by(disks, lead)
+        draft = draft.with_leading_alarm(disks, lead)
     return draft
 
 
-def _extra_findings(context: VerdictContext) -> list[Finding]:
+def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     """Return additional problems to list in the full health summary, so that the summary always
     explains the command's exit status.
     """
@@ -262,9 +262,9 @@ def _extra_findings(context: VerdictContext) -> list[Finding]:
     if membership.all:
         extra += present(_other_tables(view, membership), context.alarm("rings-differ"))
     extra += [
-        *_remedies(view, membership),
-        *_draining(view, membership),
-        *_wrong_clocks(view, membership),
+        *_remedy_findings(view, membership),
+        *_draining_node_notices(view, membership),
+        *_clock_skew_warnings(view, membership),
     ]
     if membership.all:
         extra += [finding for finding in own if finding.code == "too-few-owners"]
@@ -283,14 +283,14 @@ def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
 
 
 def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
-    outdated = nodes_with_different_table(view, membership)
+    outdated = nodes_with_minority_table(view, membership)
     if not outdated or view.findings:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
     return statement("tables-differ", text, nodes=outdated)
 
 
-def _remedies(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _remedy_findings(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
     engine = engine_info(view)
     reconnect_steps = engine.recovery_notes if membership.sides and engine is not None else ()
@@ -304,7 +304,7 @@ def _remedies(view: ClusterView, membership: Agreement) -> list[Finding]:
     return steps
 
 
-def _draining(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _draining_node_notices(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return a notice for each node that is transferring its partitions to other nodes."""
     statements: list[Finding] = []
     for name in membership.observers:
@@ -320,7 +320,7 @@ def _draining(view: ClusterView, membership: Agreement) -> list[Finding]:
     return statements
 
 
-def _wrong_clocks(view: ClusterView, membership: Agreement) -> list[Finding]:
+def _clock_skew_warnings(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return a warning for each node whose clock is skewed. If most nodes have the same offset,
     warn about the local clock instead.
     """
@@ -334,7 +334,7 @@ def _wrong_clocks(view: ClusterView, membership: Agreement) -> list[Finding]:
             nodes=[name],
         )
         for name, offset in zip(membership.observers, ahead, strict=True)
-        if significant_offset(offset, median)
+        if significant_offset_us(offset, median)
     ]
     if median:
         wrong.insert(

@@ -33,7 +33,7 @@ from tui.status.text.external_systems import role
 from tui.status.text.incident_summary import (
     hint_outcome_texts,
     outage_and_recovery,
-    time_to_declare_us,
+    time_to_declare_dead_us,
 )
 from tui.view.format import Tone, capitalized, counted, duration, joined, listed, with_verb
 from tui.view.model import ClusterView, NodeView
@@ -46,7 +46,7 @@ their distinguishing parts.
 """
 
 
-def transfer_statement(nodes: list[NodeView]) -> Finding:
+def describe_transfers(nodes: list[NodeView]) -> Finding:
     """Return a status message about running and cancelled partition transfers."""
     cancelled = {
         node.name: sum(row.state == "cancelled" for row in node.transfers.values())
@@ -74,7 +74,7 @@ def transfer_statement(nodes: list[NodeView]) -> Finding:
     )
 
 
-def audit_was_early(view: ClusterView) -> bool:
+def audit_preceded_recovery(view: ClusterView) -> bool:
     """Return whether the last check for lost writes ran before the cluster had recovered from a
     failure.
 
@@ -86,7 +86,7 @@ def audit_was_early(view: ClusterView) -> bool:
     return any(not i.ended or i.ended >= view.audited_at for i in view.incidents)
 
 
-def incident_clauses(
+def describe_incident(
     view: ClusterView,
     now: int,
     membership: Agreement,
@@ -99,20 +99,20 @@ def incident_clauses(
     detection or recovery. `gone` lists the nodes that are marked as dead or removed, or whose
     process has exited.
     """
-    if is_gone_again(view, incident, gone):
+    if has_failed_again(view, incident, gone):
         return "bad", _describe_repeated_failure(view, now, membership, incident)
     if incident.ended:
         return "good", _describe_finished_incident(view, now, incident, gone)
     if incident.stage("back").began:
         return "warn", _describe_return(view, incident, membership)
     if incident.stage("rebuilt").began:
-        return "warn", _describe_rebuild(view, now, incident, gone)
+        return "warn", _describe_replica_rebuild(view, now, incident, gone)
     if incident.stage("dead").began:
-        return "bad", _describe_death(view, now, incident, membership)
+        return "bad", _describe_dead_node(view, now, incident, membership)
     return "warn", _describe_suspicion(view, now, incident, membership)
 
 
-def is_gone_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
+def has_failed_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
     """Return whether a node has failed again after it started to recover from this incident.
 
     Being marked as dead is not sufficient, because all peers can still consider a rejoining node
@@ -159,7 +159,7 @@ SEEN_NOW_US: Final = 1_000_000
 """
 
 
-def failure_statement(view: ClusterView, now: int, incident: Incident) -> Finding:
+def describe_node_failure(view: ClusterView, now: int, incident: Incident) -> Finding:
     """Return a status message that says how a node failed and how long ago, such as "n4 was killed
     3 s ago".
     """
@@ -180,7 +180,7 @@ def _failure(view: ClusterView, now: int, incident: Incident) -> tuple[str, str,
             return "paused", f"{name} was paused {age} ago", "was paused"
         case "isolate":
             return "isolated", f"{name} was isolated {age} ago", "was isolated"
-        case kind if kind in FAULTS and FAULTS[kind].on_links:
+        case kind if kind in FAULTS and FAULTS[kind].affects_network:
             return "unreachable", f"{name} has been unreachable for {age}", "is unreachable"
         case _:
             node = view.nodes.get(name)
@@ -240,7 +240,7 @@ def accusations(view: ClusterView, membership: Agreement) -> str:
     )
 
 
-def cannot_reach(groups: Sequence[Sequence[NodeId]]) -> str:
+def split_sides_text(groups: Sequence[Sequence[NodeId]]) -> str:
     """Describe the sides of a split, the smallest first: "n1 n2 cannot reach n3 n4 n5"."""
     sides = [listed(list(group), 8) for group in sorted(groups, key=len)]
     if len(sides) == 2:
@@ -252,7 +252,7 @@ _SHORT_SPLIT_MAX: Final = 60
 """Columns that an 80-column dashboard has for the verdict during a split."""
 
 
-def split_clauses(
+def describe_network_split(
     view: ClusterView, now: int, groups: tuple[tuple[NodeId, ...], ...]
 ) -> list[Finding]:
     """Return messages that describe the sides of a network split and which requests each side can
@@ -268,7 +268,7 @@ def split_clauses(
     sides_text = " | ".join(listed(group, 8) for group in groups)
     if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
         sides_text = " | ".join(listed(group, 1) for group in groups)
-    short = cannot_reach([list(group) for group in groups])
+    short = split_sides_text([list(group) for group in groups])
     if is_external and len(short) > _SHORT_SPLIT_MAX:
         short = f"The cluster is split into {len(groups)} sides"
     sides = statement(
@@ -338,7 +338,7 @@ def not_noticed_text(view: ClusterView) -> str:
 def _describe_suspicion(
     view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
-    failure = failure_statement(view, now, incident)
+    failure = describe_node_failure(view, now, incident)
     peers = _peers(view, membership, incident.subject)
     suspecting = _peers_with_state(view, peers, incident.subject, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
@@ -375,14 +375,14 @@ def _unaware_text(names: list[NodeId]) -> str:
     return f"{with_verb(names, 'does', 'do')} not yet"
 
 
-def _describe_death(
+def _describe_dead_node(
     view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
     name = incident.subject
     peers = _peers(view, membership, name)
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
-    failure = failure_statement(view, now, incident)
+    failure = describe_node_failure(view, now, incident)
     beliefs = [view.nodes[n].opinions[name] for n in unaware]
     since = incident.stage("dead").began
     again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
@@ -428,7 +428,7 @@ def _removed_text(name: NodeId, gone: tuple[NodeId, ...]) -> str:
     return f"{names} {'was' if names == name else 'were'} removed from the ring"
 
 
-def _describe_rebuild(
+def _describe_replica_rebuild(
     view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
@@ -569,7 +569,7 @@ def _describe_finished_incident(
             )
         ]
     parts: list[str] = []
-    declared, hint_outcomes = time_to_declare_us(incident), hint_outcome_texts(related)
+    declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts(related)
     if declared and not any(i.removed for i in related):
         parts.append(f"declared dead after {duration(declared)}")
     away, recovery = outage_and_recovery(related)
@@ -639,6 +639,6 @@ def rates_clause(view: ClusterView, now: int) -> Finding | None:
     worst = slowest_now_us(view, now)
     if worst:
         rate += f", p99 {worst / 1000:,.0f} ms"
-    audited = load is not None and load.audited > 0 and not audit_was_early(view)
+    audited = load is not None and load.audited > 0 and not audit_preceded_recovery(view)
     none_lost = load is not None and audited and not load.unreadable
     return statement("client-rates", rate, f"{rate}, none lost" if none_lost else "")

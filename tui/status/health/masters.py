@@ -14,7 +14,7 @@ from cluster.analysis.masters import DiscardedWrites
 from cluster.config import ArchitectureName
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
-from tui.status.health.incidents import cannot_reach
+from tui.status.health.incidents import split_sides_text
 from tui.status.health.statements import present, statement
 from tui.status.state.agreement import Agreement, is_live, sides
 from tui.status.state.coverage import common_ring, serves
@@ -25,7 +25,7 @@ from tui.status.state.masters import (
     leaders,
     leading_since,
 )
-from tui.view.format import Tone, agreeing, counted, duration, joined, listed, with_verb
+from tui.view.format import Tone, counted, duration, joined, listed, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 FOUNDING_US: Final = 1_000_000
@@ -41,7 +41,7 @@ QUEUE_LONG: Final = 8
 """Minimum length of the master's request queue that the verdict mentions."""
 
 
-class _Situation(NamedTuple):
+class _MasterContext(NamedTuple):
     view: ClusterView
     now: int
     membership: Agreement
@@ -60,7 +60,9 @@ def master_clauses(
     kind = architecture_of(view)
     if kind == "masterless":
         return None
-    situation = _Situation(view, now, membership, kind, membership.observers, leaders(view, now))
+    situation = _MasterContext(
+        view, now, membership, kind, membership.observers, leaders(view, now)
+    )
     if len(situation.masters) > 1:
         return "bad", [_describe_several_masters(situation), _describe_followers(situation)]
     split = sides(view, now)
@@ -90,7 +92,7 @@ def master_clauses(
     ]
     if without_master:
         short = f"{with_verb(without_master, 'has', 'have')} no master"
-        text = f"{short} and {agreeing(without_master, 'rejects', 'reject')} all requests"
+        text = f"{short} and {singular_or_plural(without_master, 'rejects', 'reject')} all requests"
         return "warn", [
             statement(
                 "master-missing",
@@ -101,12 +103,10 @@ def master_clauses(
             ),
             _describe_leader(situation),
         ]
-    return _describe_master_change(situation) or _describe_long_queue(situation)
+    return _describe_master_change(situation) or _describe_master_backlog(situation)
 
 
-def master_agreement_statement(
-    view: ClusterView, now: int, membership: Agreement
-) -> Finding | None:
+def describe_master_agreement(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
     """Return a message that says how many nodes follow the master.
 
     Return None unless there are several live nodes and exactly one master.
@@ -130,7 +130,7 @@ def master_agreement_statement(
     return statement("master-agreed", text, subcode="some", nodes=[master])
 
 
-def replica_layout_statement(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
+def describe_replica_layout(view: ClusterView, now: int, membership: Agreement) -> Finding | None:
     """Return a message that says where the data is stored, worded for the cluster's architecture."""
     ring = common_ring(view.nodes, now)
     if ring is None:
@@ -178,7 +178,7 @@ def replica_layout_statement(view: ClusterView, now: int, membership: Agreement)
 # --- several masters -----------------------------------------------------------------------------
 
 
-def _describe_several_masters(situation: _Situation) -> Finding:
+def _describe_several_masters(situation: _MasterContext) -> Finding:
     view, masters = situation.view, situation.masters
     since = [leading_since(view, name) for name in masters]
     age = f" for {duration(situation.now - max(since))}" if all(since) else ""
@@ -207,7 +207,7 @@ def _describe_several_masters(situation: _Situation) -> Finding:
     )
 
 
-def _describe_followers(situation: _Situation) -> Finding:
+def _describe_followers(situation: _MasterContext) -> Finding:
     parts: list[str] = []
     for master in situation.masters:
         led = followers(situation.view, situation.now, master)
@@ -219,7 +219,7 @@ def _describe_followers(situation: _Situation) -> Finding:
 # --- missing or unreachable master ----------------------------------------------------------------
 
 
-def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -> list[Finding]:
+def _describe_split(situation: _MasterContext, groups: Sequence[Sequence[NodeId]]) -> list[Finding]:
     """Describe a split cluster: which side has the master, and how the other sides handle requests."""
     view, now = situation.view, situation.now
     since = min((i.began for i in view.incidents if not i.ended), default=0)
@@ -228,7 +228,7 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
     split = statement(
         "split-sides",
         f"Split{age}: {sides_text}",
-        cannot_reach(groups),
+        split_sides_text(groups),
         nodes=[name for group in groups for name in group],
     )
     leaderless = [g for g in groups if not any(n in situation.masters for n in g)]
@@ -239,10 +239,10 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
         group_label = f"{joined(list(group), 8)} ({len(group)} of {total})"
         verb = "has" if len(group) == 1 else "have"
         if situation.kind in ("single", "primary"):
-            description = f"{group_label} cannot reach {_configured_master(situation)} and {agreeing(group, 'rejects', 'reject')} all requests"
+            description = f"{group_label} cannot reach {_configured_master(situation)} and {singular_or_plural(group, 'rejects', 'reject')} all requests"
             subcode = "master-unreachable"
-        elif situation.kind == "majority" and len(group) < _quorum(situation):
-            description = f"{group_label} {verb} no quorum and {agreeing(group, 'rejects', 'reject')} requests"
+        elif situation.kind == "majority" and len(group) < _quorum_size(situation):
+            description = f"{group_label} {verb} no quorum and {singular_or_plural(group, 'rejects', 'reject')} requests"
             subcode = "no-majority"
         else:
             description = f"{group_label} {verb} no master yet"
@@ -251,7 +251,7 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
             statement(
                 "split-service",
                 description,
-                f"{joined(list(group), 8)} {agreeing(group, 'rejects', 'reject')} all requests",
+                f"{joined(list(group), 8)} {singular_or_plural(group, 'rejects', 'reject')} all requests",
                 subcode=subcode,
                 nodes=group,
             )
@@ -266,7 +266,7 @@ def _describe_split(situation: _Situation, groups: Sequence[Sequence[NodeId]]) -
     return present(*statements, _describe_write_results(situation, since), split)
 
 
-def _describe_missing_master(situation: _Situation) -> list[Finding]:
+def _describe_missing_master(situation: _MasterContext) -> list[Finding]:
     """Describe a cluster in which no live node acts as master."""
     view, now = situation.view, situation.now
     alive = f"{counted(len(situation.live), 'node')} {'is' if len(situation.live) == 1 else 'are'} alive"
@@ -274,7 +274,7 @@ def _describe_missing_master(situation: _Situation) -> list[Finding]:
     since = last.ended if last is not None else 0
     if situation.kind in ("single", "primary"):
         master = _configured_master(situation)
-        reason = _absence_reason(situation, master)
+        reason = _master_absence_reason(situation, master)
         write_results = _describe_write_results(situation, since)
         text = f"{master} {reason}, and no other node can be master"
         text = f"{text}. {write_results.impact}; {alive}" if write_results else f"{text}; {alive}"
@@ -289,11 +289,11 @@ def _describe_missing_master(situation: _Situation) -> list[Finding]:
         ]
     age = f" for {duration(now - since)}" if since else ""
     cause = (
-        f"{last.node} {_absence_reason(situation, last.node)}"
+        f"{last.node} {_master_absence_reason(situation, last.node)}"
         if last is not None
         else "no node was elected"
     )
-    quorum = _quorum(situation)
+    quorum = _quorum_size(situation)
     if situation.kind == "majority" and len(situation.live) < quorum:
         text = f"No quorum{age}: {alive}, and {quorum} are needed. All requests are rejected"
         return [
@@ -318,14 +318,14 @@ def _describe_missing_master(situation: _Situation) -> list[Finding]:
     )
 
 
-def _configured_master(situation: _Situation) -> NodeId:
+def _configured_master(situation: _MasterContext) -> NodeId:
     masters = (
         n.followed_master.master for n in situation.view.nodes.values() if n.followed_master.master
     )
     return next(masters, NodeId("the master"))
 
 
-def _absence_reason(situation: _Situation, name: NodeId) -> str:
+def _master_absence_reason(situation: _MasterContext, name: NodeId) -> str:
     """Return a phrase that explains why a former master no longer leads, such as "is paused"."""
     node = situation.view.nodes.get(name)
     if node is None:
@@ -340,11 +340,11 @@ def _absence_reason(situation: _Situation, name: NodeId) -> str:
     return "is dead" if state in (MemberState.DEAD, MemberState.REMOVED) else "is silent"
 
 
-def _quorum(situation: _Situation) -> int:
+def _quorum_size(situation: _MasterContext) -> int:
     return max((n.write_quorum for n in situation.view.nodes.values()), default=0)
 
 
-def _describe_write_results(situation: _Situation, since: int) -> Finding | None:
+def _describe_write_results(situation: _MasterContext, since: int) -> Finding | None:
     """Return a status message that says how many recent writes succeeded. Only measurements that
     began after `since` count.
     """
@@ -361,7 +361,7 @@ def _describe_write_results(situation: _Situation, since: int) -> Finding | None
 # --- a single master ------------------------------------------------------------------------------
 
 
-def _describe_discarded_writes(situation: _Situation) -> list[Finding]:
+def _describe_discarded_writes(situation: _MasterContext) -> list[Finding]:
     recent = [d for d in situation.view.masters.discards if situation.now - d.at < RECENT_CHANGE_US]
     if not recent:
         return []
@@ -390,7 +390,7 @@ def _describe_discarded_writes(situation: _Situation) -> list[Finding]:
     return statements
 
 
-def _describe_leader(situation: _Situation) -> Finding:
+def _describe_leader(situation: _MasterContext) -> Finding:
     master = situation.masters[0]
     term = situation.view.nodes[master].followed_master.term
     count = len(followers(situation.view, situation.now, master))
@@ -399,7 +399,7 @@ def _describe_leader(situation: _Situation) -> Finding:
     return statement("master-leads", text, nodes=[master])
 
 
-def _describe_master_change(situation: _Situation) -> tuple[Tone, list[Finding]] | None:
+def _describe_master_change(situation: _MasterContext) -> tuple[Tone, list[Finding]] | None:
     """Describe a recent change of master, including how long the cluster had no master. Return None
     if the master has not changed recently.
     """
@@ -432,7 +432,7 @@ def _describe_master_change(situation: _Situation) -> tuple[Tone, list[Finding]]
     ]
 
 
-def _describe_long_queue(situation: _Situation) -> tuple[Tone, list[Finding]] | None:
+def _describe_master_backlog(situation: _MasterContext) -> tuple[Tone, list[Finding]] | None:
     """Describe a long request queue on the master, or return None if the queue is short."""
     queues = {n: situation.view.nodes[n].queue for n in situation.masters}
     master, queue = max(queues.items(), key=lambda item: item[1])

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import PathProblem
-from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
 from tui.status.state.agreement import Agreement
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView, NodeView
@@ -18,7 +18,7 @@ from tui.view.model import ClusterView, NodeView
 _TCP_ERRORS: Final = {"timeout": "time out", "refused": "are refused", "closed": "are closed"}
 
 
-class _Path(NamedTuple):
+class _ReportedPathProblem(NamedTuple):
     """A network problem between two nodes, together with the node that reports it."""
 
     node: NodeId
@@ -28,10 +28,10 @@ class _Path(NamedTuple):
 def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return one alarm for each kind of network problem that the live nodes report."""
     paths = [
-        _Path(name, problem)
+        _ReportedPathProblem(name, problem)
         for name in membership.observers
         for problem in view.nodes[name].path_problems
-        if not _has_other_explanation(view, membership, view.nodes[name], problem)
+        if not _is_due_to_fault_or_outage(view, membership, view.nodes[name], problem)
     ]
     tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
     exhausted = in_order(path.node for path in tcp if path.problem.error == "too-many-files")
@@ -39,17 +39,17 @@ def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
     tcp = [
         path for path in tcp if path.node not in exhausted and path.problem.peer not in exhausted
     ]
-    alarms = [_too_many_files(exhausted)] if exhausted else []
+    alarms = [_open_file_limit_alarm(exhausted)] if exhausted else []
     if tcp:
-        alarms.append(_tcp_blocked(view, tcp))
+        alarms.append(_tcp_blocked_alarm(view, tcp))
     if udp := [path for path in paths if path.problem.kind == "udp-blocked"]:
-        alarms.append(_udp_blocked(udp))
+        alarms.append(_udp_blocked_alarm(udp))
     if mtu := [path for path in paths if path.problem.kind == "mtu-too-small"]:
-        alarms.append(_mtu_too_small(mtu))
+        alarms.append(_small_mtu_alarm(mtu))
     return alarms
 
 
-def _has_other_explanation(
+def _is_due_to_fault_or_outage(
     view: ClusterView, membership: Agreement, node: NodeView, problem: PathProblem
 ) -> bool:
     """Return whether a connectivity problem is explained by an injected fault or by the peer being
@@ -66,15 +66,15 @@ def _has_other_explanation(
     return state is not None and state >= MemberState.DEAD
 
 
-def _endpoints(paths: list[_Path]) -> tuple[NodeId, ...]:
+def _affected_nodes(paths: list[_ReportedPathProblem]) -> tuple[NodeId, ...]:
     return in_order(name for path in paths for name in (path.node, path.problem.peer))
 
 
-def _describe_paths(paths: list[_Path], limit: int) -> str:
+def _describe_paths(paths: list[_ReportedPathProblem], limit: int) -> str:
     """Describe where network problems occur. If all affected connections involve one node, the text
     names that node. Otherwise it lists all nodes involved.
     """
-    ends = _endpoints(paths)
+    ends = _affected_nodes(paths)
     shared = [name for name in ends if all(name in (p.node, p.problem.peer) for p in paths)]
     if len(shared) != 1:
         return f"between {joined(ends, limit)}"
@@ -82,7 +82,7 @@ def _describe_paths(paths: list[_Path], limit: int) -> str:
     return f"between {shared[0]} and {len(peers)} peers"
 
 
-def _lacks_quorum(node: NodeView, paths: list[_Path]) -> bool:
+def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
     """Return whether the blocked paths leave the node without its master or without a quorum."""
     blocked = {path.problem.peer for path in paths if path.node == node.name}
     running = {
@@ -96,14 +96,14 @@ def _lacks_quorum(node: NodeView, paths: list[_Path]) -> bool:
     return node.followed_master.master not in reachable
 
 
-def _tcp_blocked(view: ClusterView, paths: list[_Path]) -> Finding:
+def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:
     reporters = in_order(path.node for path in paths)
     failing = [name for name in reporters if _lacks_quorum(view.nodes[name], paths)]
     errors = " or ".join(sorted({_TCP_ERRORS.get(path.problem.error, "fail") for path in paths}))
-    return diagnose(
+    return build_alarm(
         "queries-refused" if failing else "links-missing",
         "tcp-blocked",
-        _endpoints(paths),
+        _affected_nodes(paths),
         impact=f"Requests fail at {joined(failing)}" if failing else "Some requests can fail",
         cause=f"TCP connections {_describe_paths(paths, 5)} {errors}, although UDP passes",
         next_step="allow TCP on the gossip port in every firewall between these nodes",
@@ -113,8 +113,8 @@ def _tcp_blocked(view: ClusterView, paths: list[_Path]) -> Finding:
     )
 
 
-def _too_many_files(names: tuple[NodeId, ...]) -> Finding:
-    return diagnose(
+def _open_file_limit_alarm(names: tuple[NodeId, ...]) -> Finding:
+    return build_alarm(
         "links-missing",
         "too-many-files",
         names,
@@ -127,11 +127,11 @@ def _too_many_files(names: tuple[NodeId, ...]) -> Finding:
     )
 
 
-def _udp_blocked(paths: list[_Path]) -> Finding:
-    return diagnose(
+def _udp_blocked_alarm(paths: list[_ReportedPathProblem]) -> Finding:
+    return build_alarm(
         "links-missing",
         "udp-blocked",
-        _endpoints(paths),
+        _affected_nodes(paths),
         impact="Running nodes can be declared dead",
         cause=f"UDP probes {_describe_paths(paths, 5)} get no response, although TCP passes",
         next_step="allow UDP on the gossip port in every firewall between these nodes",
@@ -141,12 +141,12 @@ def _udp_blocked(paths: list[_Path]) -> Finding:
     )
 
 
-def _mtu_too_small(paths: list[_Path]) -> Finding:
+def _small_mtu_alarm(paths: list[_ReportedPathProblem]) -> Finding:
     size = min(path.problem.segment_bytes for path in paths)
-    return diagnose(
+    return build_alarm(
         "links-missing",
         "mtu-too-small",
-        _endpoints(paths),
+        _affected_nodes(paths),
         impact="Large requests and transfers stall",
         cause=f"TCP segments of about {size:,} bytes are lost {_describe_paths(paths, 5)}, "
         "although small packets pass",

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.status.health.checks import disks_refuse, too_few_disks
+from tui.status.health.checks import disks_reject_phrase, lacks_writable_disk_quorum
 from tui.status.health.statements import restate, statement
 from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
 from tui.status.state.legacy_findings import disk_cause, has_full_disk
@@ -40,7 +40,7 @@ class SuccessRate(NamedTuple):
         return f"{100 * self.answered // self.tried} %"
 
 
-def low_success_rate(view: ClusterView, now: int) -> SuccessRate | None:
+def success_rate_if_low(view: ClusterView, now: int) -> SuccessRate | None:
     """Return the workload's success rate if it has been persistently too low, or else None."""
     tallies = view.masters.operation_counts
     if not tallies or now - tallies[-1].at > STALE_US:
@@ -63,7 +63,7 @@ def low_success_rate(view: ClusterView, now: int) -> SuccessRate | None:
     return None if recovered else share
 
 
-def current_share(view: ClusterView) -> SuccessRate | None:
+def current_success_rate(view: ClusterView) -> SuccessRate | None:
     """Return the success rate of the workload's operations in the last second, or None if no
     operation finished.
     """
@@ -81,7 +81,7 @@ def add_refusals(
     """
     failed = [finding for finding in alarms if finding.subcode == "operations-fail"]
     tone = "bad" if failed else tone
-    share = low_success_rate(view, now)
+    share = success_rate_if_low(view, now)
     low_success: list[Finding] = []
     if share is not None and not failed and architecture_of(view) == "masterless":
         text = f"Only {share} of operations succeeded in {SPAN_US // 1_000_000} s"
@@ -96,8 +96,8 @@ def add_refusals(
     names = [node.name for node in refusing]
     cause = disk_cause(refusing[0].disk_error, refusing[0].disk_cause)
     cause = cause if len(cause) <= REASON_MAX else ""
-    if low_success or too_few_disks(view, now, names):
-        disks = disks_refuse(names)
+    if low_success or lacks_writable_disk_quorum(view, now, names):
+        disks = disks_reject_phrase(names)
         text = f"Writes fail: {disks} them{cause and f' ({cause})'}"
         return "bad", [
             _disk_finding(alarms, names, text, f"Writes fail: {disks} them"),

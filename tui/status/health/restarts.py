@@ -28,7 +28,7 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     """
     if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
         return verdict(view, now).whole
-    if traits_of(view.nodes).fixed_owners and (reason := _unfinished_recovery(view)):
+    if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
     membership = agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
@@ -60,7 +60,7 @@ def unlisted_hints_blocker(view: ClusterView, now: int, failed_at: int) -> str:
     return f"A node has just returned, and its hints can take {delay} to appear."
 
 
-def _unfinished_recovery(view: ClusterView) -> str:
+def _pending_transfer_text(view: ClusterView) -> str:
     """Describe the data that an external ring is still transferring, or return an empty string."""
     for recovery in view.observed.recoveries:
         for stage in recovery.stages:

@@ -12,10 +12,10 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.room_jobs import printable
 from cluster.values.snapshot import RoomCode
-from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
 from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement
-from tui.view.format import agreeing, counted, joined, with_verb
+from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 FIXED_BY_RESTARTS: Final = ("rooms-file-missing", "rooms-file-differs", "room-quarantined")
@@ -39,24 +39,24 @@ def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     if not reports:
         return []
     return present(
-        _worker_fails(reports),
-        _kind_missing(reports),
-        _quarantined(reports),
-        _file_missing(reports),
-        _file_differs(reports),
+        _worker_failure_alarm(reports),
+        _missing_room_kind_alarm(reports),
+        _quarantine_alarm(reports),
+        _missing_file_alarm(reports),
+        _file_mismatch_alarm(reports),
     )
 
 
-def _all_run(reports: _Reports) -> bool:
+def _can_run_all_rooms(reports: _Reports) -> bool:
     return not any(code.unrunnable_count for code in reports.values())
 
 
-def _file_missing(reports: _Reports) -> Finding | None:
+def _missing_file_alarm(reports: _Reports) -> Finding | None:
     names = in_order(name for name, code in reports.items() if not code.digest)
     loaded = in_order(name for name, code in reports.items() if code.digest)
     if not names or not loaded:
         return None
-    return diagnose(
+    return build_alarm(
         "views-differ",
         "rooms-file-missing",
         names,
@@ -65,13 +65,13 @@ def _file_missing(reports: _Reports) -> Finding | None:
         f"and {with_verb(names, 'has', 'have')} none",
         next_step=f"restart {joined(names)} with the same --rooms file",
         short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no --rooms file",
-        short_step=f"restart {agreeing(names, 'it', 'them')} with the file of {loaded[0]}",
+        short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the file of {loaded[0]}",
         link="rooms",
-        clients_served=_all_run(reports),
+        clients_served=_can_run_all_rooms(reports),
     )
 
 
-def _file_differs(reports: _Reports) -> Finding | None:
+def _file_mismatch_alarm(reports: _Reports) -> Finding | None:
     """Return an alarm for the nodes whose rooms file differs from the most common version."""
     versions = {name: (code.digest, code.kinds) for name, code in reports.items() if code.digest}
     counts = Counter(versions.values())
@@ -80,7 +80,7 @@ def _file_differs(reports: _Reports) -> Finding | None:
     common = counts.most_common(1)[0][0]
     names = in_order(name for name, version in versions.items() if version != common)
     others = in_order(versions.keys() - names)
-    return diagnose(
+    return build_alarm(
         "views-differ",
         "rooms-file-differs",
         names,
@@ -90,42 +90,42 @@ def _file_differs(reports: _Reports) -> Finding | None:
         short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} a different --rooms file",
         short_step="give all nodes the same file",
         link="rooms",
-        clients_served=_all_run(reports),
+        clients_served=_can_run_all_rooms(reports),
     )
 
 
-def _kind_missing(reports: _Reports) -> Finding | None:
+def _missing_room_kind_alarm(reports: _Reports) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.unrunnable_count}
     if not affected:
         return None
     names, count = in_order(affected), sum(code.unrunnable_count for code in affected.values())
     kinds = sorted({kind for code in affected.values() for kind in code.missing_kinds})
-    return diagnose(
+    return build_alarm(
         "application-stopped",
         "room-kind-missing",
         names,
         impact=f"{counted(count, 'room rejects', 'rooms reject')} every call",
-        cause=f"no --rooms file on {joined(names)} defines {_examples(kinds, len(kinds))}",
+        cause=f"no --rooms file on {joined(names)} defines {_format_example_names(kinds, len(kinds))}",
         next_step=f"restart {joined(names)} with a --rooms file that defines every kind in use",
         short=f"{with_verb(names, 'lacks', 'lack', SHORT_NAMES_MAX)} the code for {counted(count, 'room')}",
-        short_step=f"restart {agreeing(names, 'it', 'them')} with the right --rooms file",
+        short_step=f"restart {singular_or_plural(names, 'it', 'them')} with the right --rooms file",
         link="rooms",
     )
 
 
-def _quarantined(reports: _Reports) -> Finding | None:
+def _quarantine_alarm(reports: _Reports) -> Finding | None:
     affected = {name: code for name, code in reports.items() if code.quarantined_count}
     if not affected:
         return None
     names, count = in_order(affected), sum(code.quarantined_count for code in affected.values())
     rooms = sorted(room for code in affected.values() for room in code.quarantined)
     subject = counted(count, "room is", "rooms are")
-    return diagnose(
+    return build_alarm(
         "application-stopped",
         "room-quarantined",
         names,
         impact=f"{subject} quarantined on {joined(names)}",
-        cause=f"the code of {_examples(rooms, count)} failed repeatedly",
+        cause=f"the code of {_format_example_names(rooms, count)} failed repeatedly",
         next_step="run `masterless rooms` to see the error, fix the --rooms file, "
         "restart the nodes one at a time, and open the room again",
         short=f"{subject} quarantined on {joined(names, SHORT_NAMES_MAX)}",
@@ -134,12 +134,12 @@ def _quarantined(reports: _Reports) -> Finding | None:
     )
 
 
-def _worker_fails(reports: _Reports) -> Finding | None:
+def _worker_failure_alarm(reports: _Reports) -> Finding | None:
     names = in_order(name for name, code in reports.items() if code.worker_error)
     if not names:
         return None
     error = printable(reports[names[0]].worker_error)[:ERROR_MAX].rstrip(".")
-    return diagnose(
+    return build_alarm(
         "application-stopped",
         "room-worker-fails",
         names,
@@ -152,7 +152,7 @@ def _worker_fails(reports: _Reports) -> Finding | None:
     )
 
 
-def _examples(names: list[str], count: int) -> str:
+def _format_example_names(names: list[str], count: int) -> str:
     """Format a list of names for a message, such as "`a`, `b` and 5 more". `count` is the total
     number of names.
     """

@@ -16,9 +16,9 @@ from cluster.values.members import NodeId
 from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement, agreement, is_live, sides
 from tui.status.state.coverage import serves
-from tui.status.text.event_log import recovery_times
+from tui.status.text.event_log import recovery_time_text
 from tui.view.format import Tone, counted, duration, joined
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 from tui.view.rooms import RoomInstance, RoomsRecovery, RoomView
 
@@ -89,7 +89,7 @@ class RoomsCheck(Struct, frozen=True):
         return not (self.duplicated or self.failed or self.waiting)
 
 
-_CHECK_CACHE: Final = Memo[RoomsCheck](8)
+_CHECK_CACHE: Final = IdentityCache[RoomsCheck](8)
 
 
 def check_rooms(view: ClusterView, now: int) -> RoomsCheck:
@@ -125,7 +125,7 @@ def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> Room
             failed.append(room.name)
         elif state == "nowhere":
             waiting.append(room.name)
-            longest = max(longest, now - _down_since(view, room, alive))
+            longest = max(longest, now - _room_down_since_us(view, room, alive))
     running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
     return RoomsCheck(
         len(rooms.by_name), running, tuple(twice), tuple(failed), tuple(waiting), longest
@@ -161,7 +161,7 @@ def _room_state(
     return "failed" if failed else "nowhere"
 
 
-def _down_since(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
+def _room_down_since_us(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
     """Return the time at which a room stopped being served."""
     since = room.since
     for place in room.instances:
@@ -191,7 +191,7 @@ def _stopped_at(view: ClusterView, instance: RoomInstance, alive: dict[NodeId, b
 # --- verdict statements --------------------------------------------------------------------------
 
 
-def with_rooms(
+def add_room_findings(
     view: ClusterView, now: int, tone: Tone, clauses: list[Finding]
 ) -> tuple[Tone, list[Finding]]:
     """Add the messages about rooms to the cluster's status line, and return the new severity and
@@ -200,7 +200,7 @@ def with_rooms(
     Room problems follow the main message. If the rooms are healthy but the cluster is not, the
     message about rooms comes last.
     """
-    statements = room_clauses(view, now)
+    statements = describe_room_health(view, now)
     if not statements:
         healthy = _describe_healthy_rooms(view, now)
         return tone, [*clauses[:1], *healthy, *clauses[1:]] if tone == "good" else clauses + healthy
@@ -209,7 +209,7 @@ def with_rooms(
     return worst, [*clauses[:1], *rooms, *clauses[1:]]
 
 
-def room_clauses(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
+def describe_room_health(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
     """Return messages about room problems and recoveries, each with its severity, most severe
     first.
     """
@@ -218,7 +218,7 @@ def room_clauses(view: ClusterView, now: int) -> list[tuple[Tone, Finding]]:
     check = check_rooms(view, now)
     statements: list[tuple[Tone, Finding]] = []
     if check.failed:
-        statements.append(("bad", _describe_quarantined(check)))
+        statements.append(("bad", _describe_quarantined_rooms(check)))
     if check.duplicated:
         statements.append(_describe_duplicates(view, now, check))
     recovery = None if sides(view, now) else _latest_recovery(view, now)
@@ -267,7 +267,7 @@ def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
     )
 
 
-def _describe_quarantined(check: RoomsCheck) -> Finding:
+def _describe_quarantined_rooms(check: RoomsCheck) -> Finding:
     names = ", ".join(check.failed[:NAMED_MAX])
     if len(check.failed) > NAMED_MAX:
         names = f"{len(check.failed):,} rooms"
@@ -319,7 +319,7 @@ def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
     prefix = f"{recovery.node}'s {rooms} restarted after"
     return statement(
         "rooms-recovered",
-        f"{prefix} {recovery_times(recovery)}",
+        f"{prefix} {recovery_time_text(recovery)}",
         f"{prefix} {duration(recovery.worst_us)}",
         nodes=[recovery.node],
     )

@@ -14,25 +14,25 @@ from tui.status.health.incidents import not_noticed_text, refuses_connections
 from tui.status.health.statements import statement
 from tui.status.state.agreement import Agreement
 from tui.status.state.system import engine_info
-from tui.view.format import Tone, agreeing, counted, duration, joined, with_verb
+from tui.view.format import Tone, counted, duration, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 NOTICING_US: Final = 30_000_000
 """Time without a suspicion after which a node that refuses connections is probably healthy."""
 
 
-def silent_clause(
+def describe_silent_nodes(
     view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     """Describe nodes that don't report to the dashboard although their peers consider them alive.
     Return the severity and the message.
     """
     if engine_info(view) is not None:
-        return _external_silent_clause(view, now, membership, silent)
-    peers = f"according to {agreeing(silent, 'its', 'their')} peers"
+        return _describe_silent_external(view, now, membership, silent)
+    peers = f"according to {singular_or_plural(silent, 'its', 'their')} peers"
     alive = f"{with_verb(silent, 'is', 'are')} alive {peers}"
     if any(not view.nodes[name].connected for name in silent):
-        api = agreeing(silent, "its HTTP API is", "their HTTP APIs are")
+        api = singular_or_plural(silent, "its HTTP API is", "their HTTP APIs are")
         return "warn", statement(
             "node-silent",
             f"{alive}, but {api} unreachable",
@@ -43,14 +43,14 @@ def silent_clause(
     age = duration(now - min(view.nodes[name].reported_at for name in silent))
     return "warn", statement(
         "node-silent",
-        f"{alive}, but {agreeing(silent, 'has', 'have')} not reported for {age}",
+        f"{alive}, but {singular_or_plural(silent, 'has', 'have')} not reported for {age}",
         f"{with_verb(silent, 'has', 'have')} not reported for {age}",
         subcode="reports-late",
         nodes=silent,
     )
 
 
-def _external_silent_clause(
+def _describe_silent_external(
     view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
     unreachable = [t for t in view.findings if t.code == OUT_OF_REACH]
@@ -125,7 +125,9 @@ def _external_silent_clause(
 
 
 def _alive_for_peers(names: list[NodeId]) -> str:
-    return agreeing(names, "its peers consider it alive", "their peers consider them alive")
+    return singular_or_plural(
+        names, "its peers consider it alive", "their peers consider them alive"
+    )
 
 
 def _describe_reported_members(membership: Agreement, silent: list[NodeId]) -> str:
@@ -135,7 +137,7 @@ def _describe_reported_members(membership: Agreement, silent: list[NodeId]) -> s
     return f"{with_verb(observers, 'reports', 'report')} all {count} members alive"
 
 
-def lone_node_clause(view: ClusterView, name: NodeId) -> Finding:
+def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
     """Return a message about a node that knows no peers.
 
     A node of an external system is described as disconnected unless it is a master.

@@ -15,31 +15,37 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
-from tui.status.health.checks import nodes_with_different_table, nodes_with_failing_api, rings
+from tui.status.health.checks import nodes_with_failing_api, nodes_with_minority_table, rings
 from tui.status.health.incidents import (
-    cannot_reach,
+    describe_incident,
+    describe_network_split,
+    describe_transfers,
     found_silent,
-    incident_clauses,
-    is_gone_again,
+    has_failed_again,
     rates_clause,
     refuses_connections,
-    split_clauses,
-    transfer_statement,
+    split_sides_text,
 )
 from tui.status.health.masters import (
-    master_agreement_statement,
+    describe_master_agreement,
+    describe_replica_layout,
     master_clauses,
-    replica_layout_statement,
 )
 from tui.status.health.secrets import lone_node_secret_mismatch
-from tui.status.health.silent_nodes import lone_node_clause, silent_clause
+from tui.status.health.silent_nodes import describe_lone_node, describe_silent_nodes
 from tui.status.health.statements import hints_waiting, present, restate, statement
-from tui.status.state.agreement import Agreement, is_live, sides, watched
-from tui.status.state.coverage import Shortfall, common_ring, serves, shortfall, without_replica
+from tui.status.state.agreement import Agreement, is_live, is_node_monitored, sides
+from tui.status.state.coverage import (
+    ReplicaShortfall,
+    common_ring,
+    serves,
+    without_replica,
+    worst_replica_shortfall,
+)
 from tui.status.state.masters import architecture_of
-from tui.status.state.observed import is_uninspected
+from tui.status.state.observed import is_adapter_detached
 from tui.status.state.system import engine_info, nodes_not_replicating
-from tui.status.text.event_log import belief_text, fault_text
+from tui.status.text.event_log import fault_text, member_status_text
 from tui.status.text.external_systems import recent_starts_text
 from tui.status.text.incident_summary import incident_state_label
 from tui.view.format import (
@@ -89,10 +95,10 @@ class VerdictContext(NamedTuple):
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
-def describe_situation(context: VerdictContext) -> tuple[Tone, list[Finding]]:
+def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding]]:
     """Return the severity of the cluster's situation and the main messages that describe it."""
     view, now = context.view, context.now
-    if is_uninspected(view):  # The adapter's finding explains why.
+    if is_adapter_detached(view):  # The adapter's finding explains why.
         return "warn", []
     if no_reports := context.alarm("no-reports"):
         return _describe_no_reports(context, no_reports)
@@ -110,7 +116,7 @@ def describe_situation(context: VerdictContext) -> tuple[Tone, list[Finding]]:
         return tone, present(*clauses, describe_replicas(context), rates_clause(view, now))
     split = sides(view, now) or _one_sided_split(context.membership)
     if split:
-        return "bad", split_clauses(view, now, split)
+        return "bad", describe_network_split(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
     # The adapter reports members that never responded. No node has declared them dead.
     absent = {
@@ -129,7 +135,7 @@ def describe_situation(context: VerdictContext) -> tuple[Tone, list[Finding]]:
     if len(open_incidents) > 1:
         return _describe_several_incidents(context, open_incidents)
     if open_incidents:
-        tone, clauses = incident_clauses(
+        tone, clauses = describe_incident(
             view, now, context.membership, open_incidents[0], context.gone
         )
         if _has_keys_at_risk(context):
@@ -188,7 +194,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     nodes = [
         n for n in known
         if not n.departed and n.process != "gone" and n.name not in left
-        and watched(context.view, n.name)
+        and is_node_monitored(context.view, n.name)
         and (is_live(n, context.now) or engine_info(context.view) is None)
     ]  # fmt: skip
     if any(m.kind in ("suspect", "dead", "fault") for m in context.view.marks):
@@ -201,7 +207,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
         if is_live(n, context.now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.opinions.values()))
     ]  # fmt: skip
-    rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_different_table(
+    rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_minority_table(
         context.view, context.membership
     )
     complete = len(met) == len(nodes) and context.membership.all and rings_agree
@@ -288,7 +294,7 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     silent = [
         n.name for n in view.nodes.values()
         if not is_live(n, now) and membership.state(n.name) is MemberState.ALIVE
-        and watched(view, n.name)
+        and is_node_monitored(view, n.name)
     ]  # fmt: skip
     owners, rates = describe_replicas(context), rates_clause(context.view, context.now)
     filling = [node for node in filling if node.name not in nodes_not_replicating(view)]
@@ -301,40 +307,40 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     if cut:
         return "warn", present(cut, agree, owners, rates)
     if filling and not any(refuses_connections(view, name) for name in silent):
-        clause = transfer_statement(filling)
+        clause = describe_transfers(filling)
         all_serving = all(serves(view.nodes[name], membership) for name in _ring_members(context))
         return "warn", present(agree, clause, rates) if all_serving else present(
             agree, clause, owners, rates
         )
     if silent:
-        tone, clause = silent_clause(view, now, membership, silent)
+        tone, clause = describe_silent_nodes(view, now, membership, silent)
         return tone, present(clause, owners, rates)
-    if stopped := _undetected_outside_sample(context):
+    if stopped := _unsampled_stopped_nodes(context):
         text = f"{with_verb(stopped, 'has', 'have')} stopped"
         long = f"{text}, and no sampled node has noticed yet"
         clause = statement("node-silent", long, text, subcode="unsampled", nodes=stopped)
         return "warn", present(clause, owners, rates)
-    if last is not None and _is_latest_event(context, last):
-        _, clauses = incident_clauses(
-            view, now, membership, _main_incident(view, last), context.gone
+    if last is not None and _is_latest_cluster_change(context, last):
+        _, clauses = describe_incident(
+            view, now, membership, _choose_incident_to_report(view, last), context.gone
         )
         return "good", present(*clauses, owners, rates)
     lacking = lacking_replicas(context)
     missing = lacking.wanted - lacking.have if lacking is not None else 0
     tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
-    return tone, present(agree, owners, _no_spare(context), rates)
+    return tone, present(agree, owners, _no_fault_tolerance_notice(context), rates)
 
 
-def _undetected_outside_sample(context: VerdictContext) -> list[NodeId]:
+def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
     """Return the stopped nodes that have no incident yet, because they never reported."""
     return [
         name for name, node in context.view.nodes.items()
-        if node.process in ("gone", "paused") and not watched(context.view, name)
+        if node.process in ("gone", "paused") and not is_node_monitored(context.view, name)
         and context.membership.state(name) is MemberState.ALIVE
     ]  # fmt: skip
 
 
-def _no_spare(context: VerdictContext) -> Finding | None:
+def _no_fault_tolerance_notice(context: VerdictContext) -> Finding | None:
     """Return a notice if the cluster can't tolerate any failure, because the quorum needs every
     node. This is expected in a two-node cluster.
     """
@@ -345,7 +351,7 @@ def _no_spare(context: VerdictContext) -> Finding | None:
     return statement("no-failure-margin", "Any failure would break the quorum")
 
 
-def _is_latest_event(context: VerdictContext, last: Incident) -> bool:
+def _is_latest_cluster_change(context: VerdictContext, last: Incident) -> bool:
     """Return whether an incident ended recently and no membership change has happened since."""
     if not last.ended or not 0 <= context.now - last.ended < RECOVERED_US:
         return False
@@ -353,7 +359,7 @@ def _is_latest_event(context: VerdictContext, last: Incident) -> bool:
     return all(b.since <= last.ended for n in live for b in n.opinions.values())
 
 
-def _main_incident(view: ClusterView, last: Incident) -> Incident:
+def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
     """Choose which of several overlapping incidents to report. The choice is the last injected
     fault or, if there is none, the incident with the most hints.
 
@@ -407,10 +413,10 @@ def _describe_agreement(context: VerdictContext) -> Finding:
     left = [
         name
         for name, state in away
-        if state is MemberState.LEFT and _changed_recently(context, name)
+        if state is MemberState.LEFT and _opinion_changed_recently(context, name)
     ]
     if live == 1 and len(context.view.nodes) == 1:
-        return lone_node_clause(context.view, context.membership.observers[0])
+        return describe_lone_node(context.view, context.membership.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
     sample = context.view.sample
     if sample is not None:
@@ -436,14 +442,14 @@ def _describe_agreement(context: VerdictContext) -> Finding:
             f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
         )
     if architecture_of(context.view) != "masterless":
-        return master_agreement_statement(
+        return describe_master_agreement(
             context.view, context.now, context.membership
         ) or statement("nodes-agree", nodes)
     complete = not external and sample is None and live > 1 and not context.gone
     return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
 
 
-def _changed_recently(context: VerdictContext, name: NodeId) -> bool:
+def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
     beliefs = [n.opinions[name] for n in context.view.nodes.values() if name in n.opinions]
     return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
@@ -492,7 +498,7 @@ def _describe_disagreement(context: VerdictContext) -> list[Finding]:
     if subject is None or subject.newest is None:
         return [agreeing]
     age = duration(context.now - subject.since)
-    change = belief_text(subject.name, subject.newest.state)
+    change = member_status_text(subject.name, subject.newest.state)
     late = f"{with_verb(subject.late, 'has', 'have')} not learned that {change}"
     nodes = [*subject.late, subject.name]
     return [agreeing, statement("news-spreading", f"{late} ({age})", late, nodes=nodes)]
@@ -501,8 +507,8 @@ def _describe_disagreement(context: VerdictContext) -> list[Finding]:
 # --- effect on the data --------------------------------------------------------------------------
 
 
-def lacking_replicas(context: VerdictContext) -> Shortfall | None:
-    return shortfall(context.view.nodes, context.membership, context.now)
+def lacking_replicas(context: VerdictContext) -> ReplicaShortfall | None:
+    return worst_replica_shortfall(context.view.nodes, context.membership, context.now)
 
 
 def _min_available_replicas(context: VerdictContext) -> int:
@@ -536,24 +542,24 @@ def _add_replica_statement(context: VerdictContext, statements: list[Finding]) -
 def describe_replicas(context: VerdictContext) -> Finding | None:
     """Return how many replicas of the keys are available."""
     if architecture_of(context.view) != "masterless":
-        return replica_layout_statement(context.view, context.now, context.membership)
+        return describe_replica_layout(context.view, context.now, context.membership)
     ring = common_ring(context.view.nodes, context.now)
     if not context.counts or ring is None:
         return None
     lacking = lacking_replicas(context)
     if lacking is None:
-        return _all_replicas(ring)
+        return _describe_full_replication(ring)
     count, least, wanted = lacking
     share = share_of_keys(ring, count)
     is_single = count == 1 and not ring.slots
     if least == 0:
-        text = f"{capitalized(share)} {'has' if is_single else 'have'} no reachable {_holder(ring)}"
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} no reachable {_replica_noun(ring)}"
         return statement("replicas-reduced", text, subcode="none-left")
     one_missing = least == wanted - 1
     if one_missing and count == ring.partitions:
-        text = f"Every key still has {least} of {wanted} {_holder(ring)}s"
+        text = f"Every key still has {least} of {wanted} {_replica_noun(ring)}s"
     else:
-        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {_holder(ring)}s"
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {_replica_noun(ring)}s"
         text += "" if one_missing else " left"
     short = f"Writes still succeed with {least} of {wanted} replicas"
     return statement(
@@ -564,14 +570,14 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     )
 
 
-def _holder(ring: RingTable) -> str:
+def _replica_noun(ring: RingTable) -> str:
     """Return the word for a node that stores a partition: "replica", or "node" in systems where
     "replica" would exclude the master.
     """
     return "node" if ring.led else "replica"
 
 
-def _all_replicas(ring: RingTable) -> Finding:
+def _describe_full_replication(ring: RingTable) -> Finding:
     """Return the status message for a ring whose replicas are all available."""
     sizes = sorted({len(owners) for owners in ring.owners}) if ring.led else [ring.replicas]
     if sizes == [1]:
@@ -607,7 +613,7 @@ def _describe_several_incidents(
     context: VerdictContext, incidents: list[Incident]
 ) -> tuple[Tone, list[Finding]]:
     now = context.now
-    down_again = [i.subject for i in incidents if is_gone_again(context.view, i, context.gone)]
+    down_again = [i.subject for i in incidents if has_failed_again(context.view, i, context.gone)]
     # Only outdated gossip marks these nodes as dead.
     still_running = {
         i.subject for i in incidents
@@ -639,7 +645,7 @@ def _describe_several_incidents(
     elif context.membership.network_groups and all(
         i.subject in context.membership.observers for i in away
     ):
-        short, subcode = cannot_reach(context.membership.network_groups), "split"
+        short, subcode = split_sides_text(context.membership.network_groups), "split"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
     tone: Tone = "bad" if _min_available_replicas(context) <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]

@@ -49,7 +49,7 @@ def restate(alarm: Finding, summary: str, short: str) -> Finding:
     return replace(alarm, summary=summary, short=short)
 
 
-def identity(finding: Finding) -> tuple[object, ...]:
+def finding_key(finding: Finding) -> tuple[object, ...]:
     """Return a key that identifies a problem or notice. The key stays the same if only the display
     text changes.
     """

@@ -16,13 +16,13 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.checks import MEMBER_STATES, member_state_text
-from tui.status.health.findings import Assessment, assess
+from tui.status.health.findings import Assessment, assess_health
 from tui.status.health.statements import REPLICA_CODES, long_text, short_text, statement
 from tui.status.state.agreement import agreement
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import describe_within
-from tui.view.format import NAME, Span, StatusLine, duration, with_verb
-from tui.view.memo import Memo
+from tui.status.text.finding_text import describe_within_width
+from tui.view.format import NAME, FindingSpan, StatusLine, duration, with_verb
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 from tui.view.text_width import text_width
 
@@ -93,11 +93,11 @@ class _Format(NamedTuple):
     def join(self, parts: Iterable[_Part]) -> str:
         return self.separator.join(part.text for part in parts)
 
-    def spans(self, parts: Iterable[_Part]) -> tuple[Span, ...]:
-        spans: list[Span] = []
+    def spans(self, parts: Iterable[_Part]) -> tuple[FindingSpan, ...]:
+        spans: list[FindingSpan] = []
         start = 0
         for part in parts:
-            spans.append(Span(start, start + len(part.text), part.finding))
+            spans.append(FindingSpan(start, start + len(part.text), part.finding))
             start += len(part.text) + len(self.separator)
         return tuple(spans)
 
@@ -106,14 +106,14 @@ _STATES: Final = ("node-dead", "node-failed", "node-silent")
 """Codes of the statements that only give the state of some nodes."""
 _WIDE: Final = _Format(" ", ".", TEXT_MAX, brief=False)
 _NARROW: Final = _Format(" · ", "", SHORT_MAX, brief=True)
-_VERDICTS: Final = Memo[StatusLine](8)
+_VERDICTS: Final = IdentityCache[StatusLine](8)
 
 
 def verdict(view: ClusterView, now: int) -> StatusLine:
     """Return the cluster's health summary: the worst problem, which nodes have detected it, and the
     risk to data.
     """
-    return _VERDICTS.get(view, now, lambda: _lay_out(view, now))
+    return _VERDICTS.get(view, now, lambda: _build_status_line(view, now))
 
 
 def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True) -> StatusLine:
@@ -122,9 +122,9 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
 
     If `rates` is true, the summary of a healthy cluster ends with its request rate and latency.
     """
-    assessment = assess(view, now)
+    assessment = assess_health(view, now)
     form = _Format(" ", ".", width, brief=True, figures=FIGURES_MAX)
-    first, *others = _worth_showing(assessment)
+    first, *others = _dashboard_findings(assessment)
     if traits_of(view.nodes).complete_findings and first in view.findings:
         others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
     parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
@@ -132,7 +132,7 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
     parts = _fit(parts, after_first, form, assessment.unexplained)
     extra = [
         part if part.finding.alarm else _render(view, now, part.finding, form)
-        for part in _uncovered(view, now, assessment, parts)
+        for part in _extra_summary_parts(view, now, assessment, parts)
     ]
     if rates and assessment.tone == "good":
         extra += [_render(view, now, f, form) for f in assessment.line if f.code == "client-rates"]
@@ -140,7 +140,7 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
     return StatusLine(form.join(parts), assessment.tone, spans=form.spans(parts))
 
 
-def _worth_showing(assessment: Assessment) -> list[Finding]:
+def _dashboard_findings(assessment: Assessment) -> list[Finding]:
     """Return the findings to show on the dashboard. Routine messages are omitted while there is a
     problem.
     """
@@ -166,10 +166,10 @@ def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> 
     return next((part for part in parts if form.fits([part])), next(fitting, parts[-1]))
 
 
-def _lay_out(view: ClusterView, now: int) -> StatusLine:
-    assessment = assess(view, now)
+def _build_status_line(view: ClusterView, now: int) -> StatusLine:
+    assessment = assess_health(view, now)
     wide, narrow = (_line(view, now, assessment, form) for form in (_WIDE, _NARROW))
-    rest = _uncovered(view, now, assessment, wide)
+    rest = _extra_summary_parts(view, now, assessment, wide)
     while rest and len(_WIDE.join([*wide, rest[0]])) <= TEXT_MAX:
         wide.append(rest.pop(0))
     return StatusLine(
@@ -201,7 +201,7 @@ def _render(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Pa
         )
     age = "" if form.brief else age_text(view, now, finding)
     width = form.width - len(form.end)
-    text, complete = describe_within(finding, width, view.nodes, age, brief=form.brief)
+    text, complete = describe_within_width(finding, width, view.nodes, age, brief=form.brief)
     return _Part(finding, f"{text}{form.end}", complete, view.nodes)
 
 
@@ -284,7 +284,7 @@ def _repeats(part: _Part, earlier: _Part) -> bool:
     return part.text == earlier.text
 
 
-def _uncovered(
+def _extra_summary_parts(
     view: ClusterView, now: int, assessment: Assessment, line: list[_Part]
 ) -> list[_Part]:
     """Return the additional messages for the full health summary. They describe the problems that
@@ -292,21 +292,21 @@ def _uncovered(
     """
     parts = list(line)
     for finding in assessment.extra:
-        if any(part.finding == finding for part in parts) or _is_implied(finding, parts):
+        if any(part.finding == finding for part in parts) or _is_redundant(finding, parts):
             continue
         if finding.subcode not in MEMBER_STATES or finding in view.findings:
             parts.append(_render(view, now, finding, _WIDE))
             continue
-        known = _named(parts) | agreement(view, now).suspicions.keys()
+        known = _mentioned_nodes(parts) | agreement(view, now).suspicions.keys()
         if names := [name for name in finding.nodes if name not in known]:
             parts.append(_Part(finding, f"{member_state_text(finding.subcode, names)}."))
     return parts[len(line) :]
 
 
-def _is_implied(finding: Finding, parts: list[_Part]) -> bool:
+def _is_redundant(finding: Finding, parts: list[_Part]) -> bool:
     """Return whether other findings that are shown make this one redundant."""
     if finding.code == "accusations":
-        return _named(parts).issuperset(finding.nodes)
+        return _mentioned_nodes(parts).issuperset(finding.nodes)
     return finding.subcode == "join-data" and any(
         part.complete
         and (part.finding.code, part.finding.nodes) == ("data-diverges", finding.nodes)
@@ -314,7 +314,7 @@ def _is_implied(finding: Finding, parts: list[_Part]) -> bool:
     )
 
 
-def _named(parts: list[_Part]) -> set[NodeId]:
+def _mentioned_nodes(parts: list[_Part]) -> set[NodeId]:
     """Return the nodes that the parts of the status line mention.
 
     An alarm from an external system counts as mentioning all its nodes, even if its text

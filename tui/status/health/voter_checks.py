@@ -12,10 +12,10 @@ from cluster.config import SECOND
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import VotingState
-from tui.status.health.causes import SHORT_NAMES_MAX, diagnose, in_order
+from tui.status.health.causes import SHORT_NAMES_MAX, build_alarm, in_order
 from tui.status.health.statements import present
 from tui.status.state.agreement import Agreement
-from tui.view.format import agreeing, joined, with_verb
+from tui.view.format import joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
 
 STARTUP_US: Final = 5 * SECOND
@@ -34,22 +34,22 @@ class _Electorate(NamedTuple):
     """Live founders that must copy a master before they vote."""
 
     @property
-    def majority(self) -> int:
+    def majority_size(self) -> int:
         return len(self.founders) // 2 + 1
 
     @property
-    def voters(self) -> int:
+    def voter_count(self) -> int:
         return len(self.founders) - len(self.absent) - len(self.voteless)
 
     @property
-    def risk(self) -> AlarmCode:
+    def risk_alarm_code(self) -> AlarmCode:
         """The alarm code for a cluster that still serves requests although one of its founding
         members can't vote.
         """
-        return "no-spare" if self.voters <= self.majority else "copies-missing"
+        return "no-spare" if self.voter_count <= self.majority_size else "copies-missing"
 
 
-def _electorate(view: ClusterView, membership: Agreement) -> _Electorate | None:
+def _classify_founders(view: ClusterView, membership: Agreement) -> _Electorate | None:
     """Group the cluster's founding members by whether they can vote in elections.
 
     Return None if no node reports the founding members, or if the dashboard watches only a sample
@@ -80,11 +80,11 @@ def check_voters(view: ClusterView, membership: Agreement, now: int) -> list[Fin
     """Check the cluster's founding members, which elect the master. Return alarms if nodes disagree
     about who they are, or if some of them can't vote.
     """
-    electorate = _electorate(view, membership)
+    electorate = _classify_founders(view, membership)
     if electorate is None:
         return []
     serving = _has_master(view, membership)
-    alarms = present(_founders_differ(electorate, serving=serving))
+    alarms = present(_founder_mismatch_alarm(electorate, serving=serving))
     if serving and not _is_starting(view, membership.observers, now):
         alarms += present(_founder_missing(view, electorate), _without_vote(view, electorate, now))
     return alarms
@@ -94,10 +94,10 @@ def awaited_founders(view: ClusterView, membership: Agreement) -> tuple[NodeId, 
     """Return the founding members that a rolling restart must wait for. They must be able to vote
     again before another node is stopped.
     """
-    electorate = _electorate(view, membership)
+    electorate = _classify_founders(view, membership)
     if electorate is None:
         return ()
-    has_spare = electorate.voters > electorate.majority
+    has_spare = electorate.voter_count > electorate.majority_size
     return in_order((*electorate.voteless, *(() if has_spare else electorate.absent)))
 
 
@@ -105,7 +105,7 @@ def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -
     """Return the reason why no election can succeed. Return None if an election can succeed or a
     master already exists.
     """
-    electorate = _electorate(view, membership)
+    electorate = _classify_founders(view, membership)
     if (
         electorate is None
         or _has_master(view, membership)
@@ -118,19 +118,19 @@ def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -
     if is_new:
         required = {name for state in states for name in state.required}
         missing = in_order(required.intersection(electorate.absent))
-        return _founders_not_started(missing) if missing else None
-    if electorate.voters >= electorate.majority:
+        return _unstarted_founders_alarm(missing) if missing else None
+    if electorate.voter_count >= electorate.majority_size:
         return None
     if electorate.absent:
         return _voters_down(electorate)
     lost = in_order(n for n in electorate.voteless if electorate.reports[n].role != "restored")
     # With all founders running, an election fails only if a majority has no vote and some aren't restored.
-    can_elect = len(electorate.voteless) < electorate.majority or not lost
-    return None if can_elect or _is_starting(view, lost, now) else _voters_lost_data(lost)
+    can_elect = len(electorate.voteless) < electorate.majority_size or not lost
+    return None if can_elect or _is_starting(view, lost, now) else _voter_data_loss_alarm(lost)
 
 
-def _founders_not_started(names: tuple[NodeId, ...]) -> Finding:
-    return diagnose(
+def _unstarted_founders_alarm(names: tuple[NodeId, ...]) -> Finding:
+    return build_alarm(
         "no-master",
         "founders-not-started",
         names,
@@ -138,20 +138,20 @@ def _founders_not_started(names: tuple[NodeId, ...]) -> Finding:
         cause=f"a new cluster needs {joined(names)} for its first election",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
         short=f"The first election is waiting for {joined(names, SHORT_NAMES_MAX)}",
-        short_step=f"start {agreeing(names, 'that founder', 'those founders')}",
+        short_step=f"start {singular_or_plural(names, 'that founder', 'those founders')}",
         must_start=names,
     )
 
 
 def _voters_down(electorate: _Electorate) -> Finding:
     names, total = electorate.absent, len(electorate.founders)
-    count = f"{electorate.voters} of {total} founders can vote"
-    return diagnose(
+    count = f"{electorate.voter_count} of {total} founders can vote"
+    return build_alarm(
         "no-master",
         "voters-down",
         names,
         impact="No master can be elected, so all requests fail",
-        cause=f"{count}, and an election needs {electorate.majority}",
+        cause=f"{count}, and an election needs {electorate.majority_size}",
         next_step=f"start or reconnect {joined(names)} with the original data",
         short=f"There is no master, because {count}",
         short_step=f"start {joined(names, SHORT_NAMES_MAX)}",
@@ -159,8 +159,8 @@ def _voters_down(electorate: _Electorate) -> Finding:
     )
 
 
-def _voters_lost_data(names: tuple[NodeId, ...]) -> Finding:
-    return diagnose(
+def _voter_data_loss_alarm(names: tuple[NodeId, ...]) -> Finding:
+    return build_alarm(
         "no-master",
         "voters-lost-data",
         names,
@@ -173,14 +173,14 @@ def _voters_lost_data(names: tuple[NodeId, ...]) -> Finding:
     )
 
 
-def _founders_differ(electorate: _Electorate, *, serving: bool) -> Finding | None:
+def _founder_mismatch_alarm(electorate: _Electorate, *, serving: bool) -> Finding | None:
     reports, founders = electorate.reports, electorate.founders
     agreed = {name: state for name, state in reports.items() if state.founders == founders}
     rejected = (name for state in agreed.values() for name in state.conflicts)
     names = in_order((*rejected, *(reports.keys() - agreed.keys())))
     if not names:
         return None
-    return diagnose(
+    return build_alarm(
         "views-differ",
         "founders-differ",
         names,
@@ -201,16 +201,16 @@ def _founder_missing(view: ClusterView, electorate: _Electorate) -> Finding | No
     names = tuple(name for name in electorate.absent if name not in view.nodes)
     if not names:
         return None
-    return diagnose(
-        electorate.risk,
+    return build_alarm(
+        electorate.risk_alarm_code,
         "founder-missing",
         names,
-        impact=_margin(electorate),
+        impact=_voter_count_text(electorate),
         cause=f"{with_verb(names, 'is', 'are')} listed in --founders but not in the cluster",
         next_step=f"start {joined(names)}, or check --join and the network if already started",
-        short=f"{agreeing(names, 'Founder', 'Founders')} "
+        short=f"{singular_or_plural(names, 'Founder', 'Founders')} "
         f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} not joined",
-        short_step=f"start {agreeing(names, 'it', 'them')} before you stop another node",
+        short_step=f"start {singular_or_plural(names, 'it', 'them')} before you stop another node",
         link="matrix",
         clients_served=True,
         must_start=names,
@@ -225,11 +225,11 @@ def _without_vote(view: ClusterView, electorate: _Electorate, now: int) -> Findi
     )
     if not names:
         return None
-    return diagnose(
-        electorate.risk,
+    return build_alarm(
+        electorate.risk_alarm_code,
         "founder-without-vote",
         names,
-        impact=_margin(electorate),
+        impact=_voter_count_text(electorate),
         cause=f"{joined(names)} must copy the master's data before voting",
         next_step="keep all founders running until `status --wait` exits with 0",
         short=f"{with_verb(names, 'has', 'have', SHORT_NAMES_MAX)} no vote yet",
@@ -239,5 +239,5 @@ def _without_vote(view: ClusterView, electorate: _Electorate, now: int) -> Findi
     )
 
 
-def _margin(electorate: _Electorate) -> str:
-    return f"Only {electorate.voters} of {len(electorate.founders)} founders can vote"
+def _voter_count_text(electorate: _Electorate) -> str:
+    return f"Only {electorate.voter_count} of {len(electorate.founders)} founders can vote"

@@ -20,7 +20,7 @@ from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import Belief, ClusterView, NodeView
 
 EMPTY_INCIDENT_LOG: Final = IncidentLog()
@@ -35,7 +35,7 @@ class MemberOpinion(NamedTuple):
     state: MemberState
 
 
-class SubjectOpinions(Struct, frozen=True):
+class OpinionsAboutNode(Struct, frozen=True):
     """The opinions of all live observers about one node: a column of the membership matrix."""
 
     name: NodeId
@@ -68,14 +68,14 @@ class Agreement(Struct, frozen=True):
 
     observers: tuple[NodeId, ...]
     """Names of the live observers, in the order of the cluster view."""
-    subjects: dict[NodeId, SubjectOpinions]
+    subjects: dict[NodeId, OpinionsAboutNode]
     differing: dict[NodeId, tuple[NodeId, ...]]
     """For each live observer, the nodes about which it disagrees with the majority."""
     sides: tuple[tuple[NodeId, ...], ...] = ()
     """Groups of nodes that consider each other dead, largest first. Empty unless the cluster is
     split.
     """
-    columns: tuple[dict[NodeId, SubjectOpinions], ...] = ()
+    columns: tuple[dict[NodeId, OpinionsAboutNode], ...] = ()
     """For each group in `network_groups`, the opinions within that group. Empty for a group of one node."""
     isolated: frozenset[NodeId] = frozenset()
     """Nodes of an external cluster that respond to the dashboard but are cut off from their peers.
@@ -94,7 +94,7 @@ class Agreement(Struct, frozen=True):
     is empty.
     """
 
-    def seen_by(self, name: NodeId) -> dict[NodeId, SubjectOpinions]:
+    def seen_by(self, name: NodeId) -> dict[NodeId, OpinionsAboutNode]:
         """Return the membership opinions that are relevant to the named node.
 
         During a network split, these are the opinions on the node's own side, because a
@@ -106,7 +106,7 @@ class Agreement(Struct, frozen=True):
                 return columns
         return self.subjects
 
-    def side_of(self, name: NodeId) -> tuple[NodeId, ...]:
+    def nodes_on_side_of(self, name: NodeId) -> tuple[NodeId, ...]:
         """Return the nodes whose opinions determine the named node's state. Normally these are all
         live nodes. During a network split, they are the nodes on its side.
         """
@@ -139,7 +139,7 @@ class Agreement(Struct, frozen=True):
         return min((s.since for s in self.subjects.values() if s.since), default=0)
 
     @property
-    def behind(self) -> dict[NodeId, int]:
+    def stale_opinion_counts(self) -> dict[NodeId, int]:
         """For each live observer, the number of nodes about which its opinion is out of date.
 
         During a split, an observer is compared only with its own side.
@@ -173,8 +173,8 @@ class Agreement(Struct, frozen=True):
 DEAD: Final = MemberState.DEAD
 SUSPECT: Final = MemberState.SUSPECT
 REMOVED: Final = MemberState.REMOVED
-_AGREEMENT_CACHE: Final = Memo[Agreement](8)
-_OPINIONS_CACHE: Final = Memo[dict[NodeId, SubjectOpinions]](4)
+_AGREEMENT_CACHE: Final = IdentityCache[Agreement](8)
+_OPINIONS_CACHE: Final = IdentityCache[dict[NodeId, OpinionsAboutNode]](4)
 
 
 def agreement(view: ClusterView, now: int) -> Agreement:
@@ -196,7 +196,7 @@ def is_live(node: NodeView, now: int) -> bool:
     )
 
 
-def watched(view: ClusterView, name: NodeId) -> bool:
+def is_node_monitored(view: ClusterView, name: NodeId) -> bool:
     """Return whether the dashboard subscribes to a node's reports. In a large cluster, it samples
     only some nodes.
     """
@@ -258,12 +258,12 @@ def last_heal_time(incident_log: IncidentLog, now: int) -> int:
 
     Return 0 if a network fault is still active, or if none was healed in the last few seconds.
     """
-    if any(FAULTS[fault.kind].on_links for fault in incident_log.lives.faults):
+    if any(FAULTS[fault.kind].affects_network for fault in incident_log.lives.faults):
         return 0
     ends = [
         incident.stage("back").began
         for incident in incident_log.incidents
-        if incident.fault in FAULTS and FAULTS[incident.fault].on_links
+        if incident.fault in FAULTS and FAULTS[incident.fault].affects_network
     ]
     last = max(ends, default=0)
     return last if now - last < HEAL_GRACE_US else 0
@@ -272,7 +272,7 @@ def last_heal_time(incident_log: IncidentLog, now: int) -> int:
 def suspicions_of_running_nodes(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, SubjectOpinions],
+    subjects: Mapping[NodeId, OpinionsAboutNode],
     now: int,
     healed_at: int,
 ) -> dict[NodeId, tuple[NodeId, ...]]:
@@ -290,7 +290,7 @@ def suspicions_of_running_nodes(
             for other, b in beliefs.items()
             if b is not None and SUSPECT <= b.state <= REMOVED
         }
-        mutual = {other for other in accusing if _accuses(node, nodes[other], SUSPECT)}
+        mutual = {other for other in accusing if _considers_at_least(node, nodes[other], SUSPECT)}
         if all(b.epoch < node.epoch for b in accusing.values()) and not mutual:
             # The suspicions concern the previous process, and the new one has not joined yet.
             continue
@@ -346,13 +346,13 @@ def groups_split_by_faults(
 
 
 def _intersect_groupings(
-    cut: tuple[tuple[NodeId, ...], ...], split: tuple[tuple[NodeId, ...], ...]
+    fault_groups: tuple[tuple[NodeId, ...], ...], split: tuple[tuple[NodeId, ...], ...]
 ) -> tuple[tuple[NodeId, ...], ...]:
     """Combine two groupings, so that nodes share a group only if they do so in both."""
-    if not cut or not split:
-        return cut or split
-    order = [name for group in cut for name in group]
-    pairs = [{*cut_group} & {*split_group} for cut_group in cut for split_group in split]
+    if not fault_groups or not split:
+        return fault_groups or split
+    order = [name for group in fault_groups for name in group]
+    pairs = [{*cut_group} & {*split_group} for cut_group in fault_groups for split_group in split]
     return _sort_groups([group for group in pairs if group], order)
 
 
@@ -368,7 +368,7 @@ def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[
 
 def summarize_all_opinions(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...]
-) -> dict[NodeId, SubjectOpinions]:
+) -> dict[NodeId, OpinionsAboutNode]:
     """Summarize the observers' opinions about each node.
 
     The work grows with the square of the cluster size, so the result is cached until a member list
@@ -376,16 +376,16 @@ def summarize_all_opinions(
     """
     rows = [nodes[name].opinions for name in observers]
     key = tuple(nodes), observers, tuple([nodes[name].started_at for name in observers])
-    return _OPINIONS_CACHE.of(rows, key, lambda: _summarize_rows(nodes, observers, rows))
+    return _OPINIONS_CACHE.of(rows, key, lambda: _summarize_member_tables(nodes, observers, rows))
 
 
-def _summarize_rows(
+def _summarize_member_tables(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     rows: Sequence[Mapping[NodeId, Belief]],
-) -> dict[NodeId, SubjectOpinions]:
+) -> dict[NodeId, OpinionsAboutNode]:
     indexes = {name: index for index, name in enumerate(observers)}
-    subjects: dict[NodeId, SubjectOpinions] = {}
+    subjects: dict[NodeId, OpinionsAboutNode] = {}
     for name in nodes:
         others, beliefs = observers, [row.get(name) for row in rows]
         index = indexes.get(name)
@@ -404,7 +404,7 @@ def _summarize_rows(
 
 
 def suspected_by_majority(
-    subjects: Mapping[NodeId, SubjectOpinions], observers: tuple[NodeId, ...]
+    subjects: Mapping[NodeId, OpinionsAboutNode], observers: tuple[NodeId, ...]
 ) -> frozenset[NodeId]:
     """Return the live nodes that most of their peers consider suspect, dead or removed.
 
@@ -422,7 +422,7 @@ def summarize_opinions(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     isolated: frozenset[NodeId] = frozenset(),
-) -> SubjectOpinions:
+) -> OpinionsAboutNode:
     """Summarize the observers' opinions about one node.
 
     The isolated observers in `isolated` are ignored when the newest opinion is determined.
@@ -438,7 +438,7 @@ def _summarize_opinions(
     others: tuple[NodeId, ...],
     beliefs: Sequence[Belief | None],
     isolated: frozenset[NodeId],
-) -> SubjectOpinions:
+) -> OpinionsAboutNode:
     """Summarize `beliefs`, which has one entry for each observer in `others`.
 
     This function must be fast, because it runs for each of hundreds of members.
@@ -446,12 +446,12 @@ def _summarize_opinions(
     known = [belief for belief in beliefs if belief is not None]
     votes = Counter([(belief.epoch, belief.state) for belief in known])
     if not votes:
-        return SubjectOpinions(name, None, 0, 0, None, 0, ())
+        return OpinionsAboutNode(name, None, 0, 0, None, 0, ())
     majority = MemberOpinion(*max(votes, key=lambda value: (votes[value], value)))
     accusers = sum(n for (_, state), n in votes.items() if SUSPECT <= state <= REMOVED)
     count = len(known)
     if len(votes) == 1 and (count == len(others) or majority.state >= REMOVED):
-        return SubjectOpinions(name, majority, count, count, majority, 0, (), accusers, 0)
+        return OpinionsAboutNode(name, majority, count, count, majority, 0, (), accusers, 0)
     opinions = [None if b is None else (b.epoch, b.state) for b in beliefs]
     pairs = zip(others, beliefs, strict=True)
     credible = [b for o, b in pairs if b is not None and o not in isolated] if isolated else known
@@ -475,7 +475,7 @@ def _summarize_opinions(
     voter_count = count if gone else len(others)
     holders = votes[majority]
     dissent = voter_count - holders
-    return SubjectOpinions(
+    return OpinionsAboutNode(
         name, majority, holders, voter_count, newest, since, late, accusers, dissent
     )
 
@@ -487,7 +487,7 @@ def _recency_key(belief: Belief) -> tuple[int, int, MemberState]:
 def _find_disagreements(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, SubjectOpinions],
+    subjects: Mapping[NodeId, OpinionsAboutNode],
 ) -> dict[NodeId, tuple[NodeId, ...]]:
     """Return, for each live observer, the nodes about which it disagrees with the majority."""
     disagreements: dict[NodeId, list[NodeId]] = {name: [] for name in observers}
@@ -495,12 +495,12 @@ def _find_disagreements(
         if subject.holders == len(observers) - (name in disagreements):
             continue  # All observers agree.
         for observer, disputed in disagreements.items():
-            if differs(nodes[observer], subject):
+            if disagrees_with_majority(nodes[observer], subject):
                 disputed.append(name)
     return {observer: tuple(disputed) for observer, disputed in disagreements.items()}
 
 
-def differs(node: NodeView, subject: SubjectOpinions) -> bool:
+def disagrees_with_majority(node: NodeView, subject: OpinionsAboutNode) -> bool:
     """Return whether a node disagrees with the majority about `subject`.
 
     Having no record of a former member does not count as a disagreement.
@@ -525,7 +525,7 @@ def sides(view: ClusterView, now: int) -> tuple[tuple[NodeId, ...], ...]:
 def find_split_sides(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
-    subjects: Mapping[NodeId, SubjectOpinions],
+    subjects: Mapping[NodeId, OpinionsAboutNode],
 ) -> tuple[tuple[NodeId, ...], ...]:
     """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
     live = [name for name in observers if nodes[name].opinions]
@@ -548,11 +548,11 @@ def considered_dead_by(
     return {
         other for other in others
         if (belief := beliefs.get(other)) is not None and DEAD <= belief.state <= REMOVED
-        and (belief.epoch >= nodes[other].epoch or _accuses(nodes[other], nodes[name], DEAD))
+        and (belief.epoch >= nodes[other].epoch or _considers_at_least(nodes[other], nodes[name], DEAD))
     }  # fmt: skip
 
 
-def _accuses(node: NodeView, other: NodeView, min_state: MemberState) -> bool:
+def _considers_at_least(node: NodeView, other: NodeView, min_state: MemberState) -> bool:
     """Return whether `node` considers `other` to be in the state `min_state` or worse, such as suspect
     or dead. Only opinions formed since `node` started count.
     """
@@ -565,23 +565,23 @@ def _accuses(node: NodeView, other: NodeView, min_state: MemberState) -> bool:
     )
 
 
-def connected_components(cut: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
-    """Group the nodes into connected components. `cut` maps each node to the peers that it can't
+def connected_components(unreachable_peers: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
+    """Group the nodes into connected components. `unreachable_peers` maps each node to the peers that it can't
     reach.
     """
-    cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in cut}
-    for name, others in cut.items():
+    cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in unreachable_peers}
+    for name, others in unreachable_peers.items():
         for other in others:
             cut_off_by[other].add(name)
     groups: list[set[NodeId]] = []
-    remaining = dict.fromkeys(cut)
+    remaining = dict.fromkeys(unreachable_peers)
     while remaining:
         first = next(iter(remaining))
         del remaining[first]
         group, frontier = {first}, [first]
         while frontier:
             name = frontier.pop()
-            reachable = remaining.keys() - cut[name] - cut_off_by[name]
+            reachable = remaining.keys() - unreachable_peers[name] - cut_off_by[name]
             for other in reachable:
                 del remaining[other]
             group |= reachable

@@ -18,9 +18,9 @@ from msgspec.structs import replace
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
-from tui.status.state.agreement import Agreement, SubjectOpinions, agreement, is_live
+from tui.status.state.agreement import Agreement, OpinionsAboutNode, agreement, is_live
 from tui.status.state.system import engine_info
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 
 # --- available replicas ---------------------------------------------------------------------------
@@ -67,18 +67,18 @@ def partitions_by_replica_count(
     there is no ring.
     """
     return _COUNTS_BY_VIEW.of(
-        (nodes, membership), now, lambda: _count_served(nodes, membership, now)
+        (nodes, membership), now, lambda: _partition_counts_by_replicas(nodes, membership, now)
     )
 
 
-def _count_served(
+def _partition_counts_by_replicas(
     nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
 ) -> tuple[int, ...]:
     ring = common_ring(nodes, now)
     if ring is None:
         return ()
     if membership.network_groups and not ring.led:
-        return _count_served_in_split(ring, nodes, membership)
+        return _partition_counts_in_split(ring, nodes, membership)
     up: list[int] = []
     missing: Counter[int] = Counter()
     for index, name in enumerate(ring.members):
@@ -94,7 +94,7 @@ def _count_served(
     return _count_available_replicas(ring, up, missing)
 
 
-class Shortfall(NamedTuple):
+class ReplicaShortfall(NamedTuple):
     """The worst replica shortage in a cluster: how many partitions are affected, how many replicas
     they have, and how many they should have.
     """
@@ -111,9 +111,9 @@ def without_replica(ring: RingTable) -> list[NodeId]:
     return sorted({ring.members[owners[0]] for owners in ring.owners if len(owners) == 1})
 
 
-def shortfall(
+def worst_replica_shortfall(
     nodes: Mapping[NodeId, NodeView], membership: Agreement, now: int
-) -> Shortfall | None:
+) -> ReplicaShortfall | None:
     """Return the worst replica shortage, or None if there is no shortage or no ring.
 
     If partitions have masters, each partition is compared with its own number of owners, because
@@ -125,7 +125,7 @@ def shortfall(
     if not ring.led:
         wanted = len(counts) - 1
         least = next((have for have, count in enumerate(counts) if count), wanted)
-        return Shortfall(counts[least], least, wanted) if least < wanted else None
+        return ReplicaShortfall(counts[least], least, wanted) if least < wanted else None
     up = [(n := nodes.get(name)) is not None and serves(n, membership) for name in ring.members]
     filling = [frozenset(nodes[n].receiving_partitions) if n in nodes else () for n in ring.members]
     if all(up) and not any(filling) and all(ring.owners):
@@ -140,7 +140,7 @@ def shortfall(
         return None
     least = min(have for have, _ in lacking)
     alike = {wanted: count for (have, wanted), count in lacking.items() if have == least}
-    return Shortfall(sum(alike.values()), least, max(alike))
+    return ReplicaShortfall(sum(alike.values()), least, max(alike))
 
 
 def serving_members_by_side(
@@ -178,7 +178,7 @@ def side_with_most(owners: Sequence[int], groups: tuple[frozenset[int], ...]) ->
     return max(groups, key=lambda group: sum(owner in group for owner in owners))
 
 
-def _count_served_in_split(
+def _partition_counts_in_split(
     ring: RingTable, nodes: Mapping[NodeId, NodeView], membership: Agreement
 ) -> tuple[int, ...]:
     groups = serving_members_by_side(ring, nodes, membership)
@@ -195,9 +195,9 @@ def _count_served_in_split(
     return tuple(counts)
 
 
-_COUNTS_BY_VIEW: Final = Memo[tuple[int, ...]](8)
+_COUNTS_BY_VIEW: Final = IdentityCache[tuple[int, ...]](8)
 """Cache of replica counts, which each frame needs about ten times."""
-_COUNTS_BY_RING: Final = Memo[tuple[int, ...]](64)
+_COUNTS_BY_RING: Final = IdentityCache[tuple[int, ...]](64)
 """Cache of replica counts by ring and available members. Sparklines need them four times per
 second, and they rarely change.
 """
@@ -231,7 +231,7 @@ MIN_FAILED_OPERATIONS: Final = 3
 """Minimum number of failed operations in ten seconds that raises an alarm."""
 
 
-def failing(nodes: Mapping[NodeId, NodeView], now: int) -> list[NodeView]:
+def nodes_failing_operations(nodes: Mapping[NodeId, NodeView], now: int) -> list[NodeView]:
     """Return the nodes that report persistent failures of client operations.
 
     Slow or lossy links can cause such failures even if all nodes consider each other alive. A
@@ -251,7 +251,7 @@ def failing(nodes: Mapping[NodeId, NodeView], now: int) -> list[NodeView]:
     )
 
 
-_OWNERSHIP_CACHE: Final = Memo[dict[NodeId, int]](16)
+_OWNERSHIP_CACHE: Final = IdentityCache[dict[NodeId, int]](16)
 
 
 def replicas_per_member(ring: RingTable) -> dict[NodeId, int]:
@@ -437,7 +437,7 @@ def has_left(node: NodeView, membership: Agreement) -> bool:
     )
 
 
-def _count_credible_suspicions(subject: SubjectOpinions, membership: Agreement) -> int:
+def _count_credible_suspicions(subject: OpinionsAboutNode, membership: Agreement) -> int:
     """Return the number of observers that consider a node suspect or dead.
 
     Observers that are themselves suspected by the majority don't count, because an isolated node
@@ -448,7 +448,7 @@ def _count_credible_suspicions(subject: SubjectOpinions, membership: Agreement) 
         return 0
     return sum(
         1
-        for other in membership.side_of(subject.name)
+        for other in membership.nodes_on_side_of(subject.name)
         if other != subject.name
         and other not in subject.late
         and membership.state(other) is MemberState.ALIVE

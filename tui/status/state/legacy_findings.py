@@ -35,17 +35,17 @@ def has_full_disk(node: NodeView) -> bool:
     return node.disk_error.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
 
 
-def disk_cause(refusal: str, reported_cause: str = "") -> str:
+def disk_cause(error_text: str, reported_cause: str = "") -> str:
     """Return the cause of a disk write error, without the advice for the affected node. An older
     node doesn't report the cause, so it is parsed from the error's text.
     """
     if reported_cause:
         return reported_cause
-    cause, _, rest = refusal.partition(": ")
+    cause, _, rest = error_text.partition(": ")
     return rest if cause.startswith("mdb_") else cause  # Omit the name of the LMDB function.
 
 
-def fault_amounts(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
+def fault_magnitude_by_peer(fault: FaultInjected) -> tuple[tuple[NodeId, int], ...]:
     """Return the size of an injected network fault for each peer. For an older node, the sizes are
     parsed from the text in `detail`.
     """
@@ -81,7 +81,7 @@ def upgrade(finding: Finding) -> Finding:
     )
 
 
-def legacy_details(finding: Finding) -> tuple[str, ...]:
+def legacy_detail_variants(finding: Finding) -> tuple[str, ...]:
     """Return progressively shorter explanations for a problem report from release 0.1. In that
     format, one field contains both the cause and the suggested next step.
     """

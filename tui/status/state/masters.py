@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Literal
 
-from cluster.analysis.masters import MasterSpan, open_span
+from cluster.analysis.masters import MasterSpan, find_open_span
 from cluster.config import ArchitectureName
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import agreement, is_live
@@ -25,7 +25,7 @@ def architecture_of(view: ClusterView) -> ArchitectureName:
     return "masterless"
 
 
-def mastership(view: ClusterView, node: NodeView, now: int) -> Mastership:
+def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
     if not node.followed_master.leads or node.process == "gone" or node.departed:
         return ""
     if is_live(node, now):
@@ -50,7 +50,7 @@ def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
 
 def leading_since(view: ClusterView, name: NodeId) -> int:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = open_span(view.masters.terms, name)
+    span = find_open_span(view.masters.terms, name)
     return span.began if span is not None else 0
 
 

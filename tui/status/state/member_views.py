@@ -7,19 +7,19 @@ from typing import Final
 
 from cluster.values.members import MemberState, NodeId
 from tui.status.state.agreement import Agreement, MemberOpinion
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
-_MATCHING: Final = Memo[dict[NodeId, int]](8)
+_MATCHING: Final = IdentityCache[dict[NodeId, int]](8)
 
 
-def matching_views(view: ClusterView, membership: Agreement) -> dict[NodeId, int]:
+def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeId, int]:
     """Return, for each reporting node, how many other reporting nodes have the same view.
 
     A node counts as alive in its own view. In a split, only nodes on the same side can match.
     """
 
-    def count() -> dict[NodeId, int]:
+    def count_per_node() -> dict[NodeId, int]:
         disputed = [
             name
             for name, subject in membership.subjects.items()
@@ -32,7 +32,7 @@ def matching_views(view: ClusterView, membership: Agreement) -> dict[NodeId, int
         sizes = Counter(rows.values())
         return {observer: sizes[row] - 1 for observer, row in rows.items()}
 
-    return _MATCHING.get(membership, None, count)
+    return _MATCHING.get(membership, None, count_per_node)
 
 
 def _opinion(

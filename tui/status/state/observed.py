@@ -25,13 +25,13 @@ from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import serves
 from tui.status.state.system import traits_of
 from tui.view.format import counted, joined
-from tui.view.key_hashes import KEY_HASHES, document_id_problem
-from tui.view.memo import Memo
+from tui.view.key_hashes import KEY_HASHES, document_id_error
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
-from tui.view.ring_ranges import owners_of, range_at, range_lengths, ring_size
+from tui.view.ring_ranges import owners_of, range_index_at, range_lengths, ring_size
 
 NOT_INSPECTED: Final = "not inspected"
-"""The label that replaces a state while `is_uninspected` is true."""
+"""The label that replaces a state while `is_adapter_detached` is true."""
 
 
 def plural(term: str) -> str:
@@ -64,7 +64,7 @@ def skipped_text(check: SkippedCheck, *, brief: bool = False) -> str:
     return text if brief else f"{text}{where}: {check.reason}"
 
 
-def is_uninspected(view: ClusterView) -> bool:
+def is_adapter_detached(view: ClusterView) -> bool:
     """Return whether the adapter has chosen to stay disconnected from the cluster. The state of the
     nodes is then unknown, and their silence is not an outage.
     """
@@ -92,7 +92,7 @@ def agreement_text(ring: ObservedRing) -> str:
     return f"{same} of {total} nodes agree" if same > 1 else f"all {total} nodes differ"
 
 
-class Extent(NamedTuple):
+class RangeCoverage(NamedTuple):
     """The size of a set of ranges, as a count and as a fraction of the ring."""
 
     ranges: int
@@ -107,12 +107,12 @@ class RingAvailability(NamedTuple):
 
     live: tuple[int, ...]
     """Number of live owners of each range."""
-    full: Extent
-    degraded: Extent
+    full: RangeCoverage
+    degraded: RangeCoverage
     """The ranges that lack an owner, but still have a quorum."""
-    critical: Extent
+    critical: RangeCoverage
     """The ranges without a quorum, or without a live owner if the system has no quorums."""
-    unserved: Extent
+    unserved: RangeCoverage
     """The ranges without a live owner."""
     down: frozenset[NodeId]
     """The members that aren't serving, or that `side` can't reach."""
@@ -122,7 +122,7 @@ class RingAvailability(NamedTuple):
     """Whether the cluster is being inspected. Otherwise, no owner counts as down."""
 
 
-def range_level(layout: RingLayout, index: int, live: int) -> int:
+def range_severity(layout: RingLayout, index: int, live: int) -> int:
     """Return the severity level of a range that has `live` owners up.
 
     The level is 2 if the range has no quorum or no live owner. Otherwise, it is 1 if some owners
@@ -131,7 +131,7 @@ def range_level(layout: RingLayout, index: int, live: int) -> int:
     return 2 if live < max(1, layout.quorum) else int(live < len(layout.owners[index]))
 
 
-def availability(
+def ring_availability(
     view: ClusterView, now: int, layout: RingLayout, seen_from: NodeId | None = None
 ) -> RingAvailability:
     """Return the availability of a ring's ranges.
@@ -141,12 +141,12 @@ def availability(
     result describes the side of the node `seen_from`, or by default the worst side.
     """
     members, membership = frozenset(layout.members), agreement(view, now)
-    if is_uninspected(view):
+    if is_adapter_detached(view):
         return _availability(layout, members, ())._replace(is_known=False)
     if members.isdisjoint(view.nodes):
         return _availability(layout, members, ())
-    idle = out_of_service(view)
-    views = _VIEWS.get(view, now, lambda: _distinct_views(view, membership))
+    idle = out_of_service_nodes(view)
+    views = _VIEWS.get(view, now, lambda: _reachable_peers_by_group(view, membership))
     sides = [side for side in views if not members.isdisjoint(side)]
     if not sides:
         up = frozenset(node.name for node in _as_replicas(view) if serves(node, membership))
@@ -163,15 +163,15 @@ def _as_replicas(view: ClusterView) -> list[NodeView]:
     return [replace(n, unresponsive=False) if n.name in closed else n for n in view.nodes.values()]
 
 
-def out_of_service(view: ClusterView) -> frozenset[NodeId]:
+def out_of_service_nodes(view: ClusterView) -> frozenset[NodeId]:
     """Return the running nodes whose replicas serve no requests, as in maintenance mode."""
     return frozenset(name for finding in view.findings for name in finding.out_of_service)
 
 
-_VIEWS: Final = Memo[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
+_VIEWS: Final = IdentityCache[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
 
 
-def _distinct_views(
+def _reachable_peers_by_group(
     view: ClusterView, membership: Agreement
 ) -> dict[tuple[NodeId, ...], frozenset[NodeId]]:
     """Group the live nodes by the peers that they can reach, and return those peers for each group.
@@ -201,11 +201,11 @@ def _availability(
     indexes = {index for index, name in enumerate(layout.members) if name in up}
     counts = {owners: len(indexes.intersection(owners)) for owners in set(layout.owners)}
     live, lengths = tuple(counts[owners] for owners in layout.owners), range_lengths(layout)
-    levels = [range_level(layout, index, count) for index, count in enumerate(live)]
+    levels = [range_severity(layout, index, count) for index, count in enumerate(live)]
 
-    def extent(values: Sequence[int], wanted: int) -> Extent:
+    def extent(values: Sequence[int], wanted: int) -> RangeCoverage:
         chosen = [length for length, value in zip(lengths, values, strict=True) if value == wanted]
-        return Extent(len(chosen), sum(chosen) / ring_size(layout))
+        return RangeCoverage(len(chosen), sum(chosen) / ring_size(layout))
 
     down = frozenset(layout.members) - up
     return RingAvailability(
@@ -213,7 +213,7 @@ def _availability(
     )
 
 
-def _is_internal(view: ClusterView, name: str) -> bool:
+def _is_system_ring(view: ClusterView, name: str) -> bool:
     """Return whether a ring holds the system's own data, such as `_users` or `system_auth`."""
     return name.startswith(traits_of(view.nodes).internal_prefixes)
 
@@ -236,17 +236,17 @@ def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:
     if len(rings) < 2:
         return rings[0] if rings else None
 
-    def severity(ring: ObservedRing) -> tuple[bool, bool, bool, float, bool, bool, bool]:
-        state = availability(view, now, ring.layout)
+    def ring_priority_key(ring: ObservedRing) -> tuple[bool, bool, bool, float, bool, bool, bool]:
+        state = ring_availability(view, now, ring.layout)
         fails = state.critical.ranges > 0
-        has_user_data = not all(_is_internal(view, each) for each in ring.names)
+        has_user_data = not all(_is_system_ring(view, each) for each in ring.names)
         return (
             state.unserved.ranges > 0, fails, fails and has_user_data, state.critical.fraction,
             not ring.agreed, state.degraded.ranges > 0, has_user_data,
         )  # fmt: skip
 
     named = (ring for each in _wanted_names(view, name) for ring in rings if each in ring.names)
-    return next(named, None) or max(rings, key=severity)
+    return next(named, None) or max(rings, key=ring_priority_key)
 
 
 def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
@@ -256,7 +256,7 @@ def ring_name(view: ClusterView, ring: ObservedRing, name: str = "") -> str:
     user data.
     """
     wanted = (each for each in _wanted_names(view, name) if each in ring.names)
-    return next(wanted, "") or min(ring.names, key=lambda each: _is_internal(view, each))
+    return next(wanted, "") or min(ring.names, key=lambda each: _is_system_ring(view, each))
 
 
 def adjacent_ring(view: ClusterView, now: int, name: str, step: int) -> str:
@@ -283,7 +283,7 @@ def place_key(layout: RingLayout, key: str) -> KeyPlacement | None:
     if function is None or not layout.ends:
         return None
     position = function.position(key.encode(errors="surrogateescape"))
-    index = range_at(layout, position)
+    index = range_index_at(layout, position)
     return KeyPlacement(position, index, owners_of(layout, index))
 
 
@@ -293,7 +293,7 @@ def key_problem(view: ClusterView, layout: RingLayout, key: str) -> str:
     if function is None:
         return ""
     is_document = traits_of(view.nodes).document_ids
-    return function.rejects(encoded) or (document_id_problem(encoded) if is_document else "")
+    return function.rejects(encoded) or (document_id_error(encoded) if is_document else "")
 
 
 def range_bounds(layout: RingLayout, index: int) -> tuple[int, int]:
@@ -351,15 +351,15 @@ class ProcessList(NamedTuple):
     """The nodes that are down, but for which a registry still lists processes."""
 
 
-_PROCESS_LISTS: Final = Memo[ProcessList](4)
+_PROCESS_LISTS: Final = IdentityCache[ProcessList](4)
 
 
-def process_list(view: ClusterView, now: int) -> ProcessList:
+def list_named_processes(view: ClusterView, now: int) -> ProcessList:
     membership, processes = agreement(view, now), view.observed.processes
     down = frozenset(
         name
         for name, node in view.nodes.items()
-        if not node.connected and not serves(node, membership) and not is_uninspected(view)
+        if not node.connected and not serves(node, membership) and not is_adapter_detached(view)
     )
     return _PROCESS_LISTS.get(processes, down, lambda: _process_list(processes, down))
 

@@ -13,7 +13,7 @@ from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import Agreement
 from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
 from tui.status.state.system import engine_info, traits_of
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 
@@ -33,10 +33,10 @@ class RingHealth(NamedTuple):
     """The number of partitions that have replicas on more than one side of a split."""
 
 
-_HEALTH: Final = Memo[RingHealth](32)
+_HEALTH: Final = IdentityCache[RingHealth](32)
 
 
-def quorums(view: ClusterView) -> tuple[int, int]:
+def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
     """Return the write and read quorums (W and R) that the nodes report, or zeros if no node
     reports them.
     """
@@ -54,7 +54,7 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
     else:
         groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
     filling = frozenset((index, p) for index, node in nodes for p in node.receiving_partitions)
-    quorum = min(ring.replicas, quorums(view)[0] or ring.replicas // 2 + 1)
+    quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
 
     def compute_health() -> RingHealth:
         partitions: list[Health] = []
@@ -72,22 +72,24 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
     return _HEALTH.get(ring, (groups, filling, quorum), compute_health)
 
 
-_OWNED: Final = Memo[dict[NodeId, frozenset[int]]](8)
+_OWNED: Final = IdentityCache[dict[NodeId, frozenset[int]]](8)
 
 
 def partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
     """Return the partitions that each member stores. The result is cached, so don't modify it."""
-    return _OWNED.get(ring, None, lambda: _collect(ring, None))
+    return _OWNED.get(ring, None, lambda: _group_partitions_by_owner(ring, None))
 
 
-def partitions_led(ring: RingTable) -> dict[NodeId, frozenset[int]]:
+def primary_partitions_by_node(ring: RingTable) -> dict[NodeId, frozenset[int]]:
     """Return the partitions of which each member is the first owner. The result is cached, so don't
     modify it.
     """
-    return _OWNED.get(ring, 1, lambda: _collect(ring, 1))
+    return _OWNED.get(ring, 1, lambda: _group_partitions_by_owner(ring, 1))
 
 
-def _collect(ring: RingTable, owners_max: int | None) -> dict[NodeId, frozenset[int]]:
+def _group_partitions_by_owner(
+    ring: RingTable, owners_max: int | None
+) -> dict[NodeId, frozenset[int]]:
     owned: list[list[int]] = [[] for _ in ring.members]
     for partition, owners in enumerate(ring.owners):
         for owner in owners[:owners_max]:
@@ -103,7 +105,7 @@ class MasterRange(NamedTuple):
     master: NodeId | None
 
 
-_RANGES: Final = Memo[list[MasterRange]](8)
+_RANGES: Final = IdentityCache[list[MasterRange]](8)
 
 
 def master_ranges(ring: RingTable) -> list[MasterRange]:
@@ -111,7 +113,7 @@ def master_ranges(ring: RingTable) -> list[MasterRange]:
     cached, so don't modify it.
     """
 
-    def collect() -> list[MasterRange]:
+    def build_ranges() -> list[MasterRange]:
         ranges: list[MasterRange] = []
         start = 0
         for first, run in groupby(owners[:1] for owners in ring.owners):
@@ -120,7 +122,7 @@ def master_ranges(ring: RingTable) -> list[MasterRange]:
             start = end
         return ranges
 
-    return _RANGES.get(ring, None, collect)
+    return _RANGES.get(ring, None, build_ranges)
 
 
 def slot_range(ring: RingTable, partition: int) -> str:
@@ -165,14 +167,16 @@ def locate_key(view: ClusterView, ring: RingTable, key: str) -> Location | None:
     return location._replace(key=key, hash=key_hash(encoded))
 
 
-_RINGS: Final = Memo[Ring](4)
+_RINGS: Final = IdentityCache[Ring](4)
 
 
 def fallbacks(ring: RingTable, partition: int) -> tuple[NodeId, ...]:
     """Return the members that don't own a partition, in the order in which they accept its hints."""
 
-    def convert() -> Ring:
+    def build_ring() -> Ring:
         owners = tuple(tuple(ring.members[owner] for owner in row) for row in ring.owners)
         return Ring(ring.members, ring.partitions, ring.replicas, ring.digest, owners)
 
-    return _RINGS.get(ring, None, convert).ranking(partition)[len(ring.owners[partition]) :]
+    return _RINGS.get(ring, None, build_ring).preference_list(partition)[
+        len(ring.owners[partition]) :
+    ]

@@ -38,17 +38,17 @@ adapter needs no entry.
 
 def engine_info(view: ClusterView) -> EngineInfo | None:
     """Return the name and capabilities of an external system, or None for a masterless cluster."""
-    return engine_info_of(view.nodes)
+    return external_system_info_of(view.nodes)
 
 
-def engine_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
+def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
     return next((node.engine_info for node in nodes.values() if node.engine_info is not None), None)
 
 
 def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     """Return the declared behaviour of the system of `nodes`, or the defaults for masterless."""
-    engine = engine_info_of(nodes)
+    engine = external_system_info_of(nodes)
     if engine is None:
         return _DEFAULT_TRAITS
     return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)

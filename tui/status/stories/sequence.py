@@ -29,11 +29,11 @@ from cluster.facts import (
 )
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.status.state.system import engine_info
-from tui.status.stories.message_terms import message_terms
-from tui.status.stories.story import LEARNERS_MAX, Arrow, Story
+from tui.status.stories.message_terms import labels_for_message_kind
+from tui.status.stories.story import LEARNERS_MAX, MessageArrow, Story
 from tui.view.format import counted, joined, latency
-from tui.view.memo import Memo
-from tui.view.message_rates import family_of
+from tui.view.memo import IdentityCache
+from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
 
 CLIENT: Final = NodeId("")
@@ -75,10 +75,10 @@ class SequenceDiagram(Struct, frozen=True):
     """The nodes that reported a step, and so were running."""
 
 
-_DIAGRAMS: Final = Memo[SequenceDiagram](32)
+_DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 
 
-def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
+def sequence_diagram_of(story: Story, view: ClusterView) -> SequenceDiagram:
     """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster."""
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
@@ -88,14 +88,14 @@ def sequence_of(story: Story, view: ClusterView) -> SequenceDiagram:
 
 def _build(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
     if story.subject == "accusation":
-        rows, roles = tuple(_detection_rows(story, polled)), {}
+        rows, roles = tuple(_failure_detection_rows(story, polled)), {}
     else:
-        operation = _Operation(story, architecture)
-        rows, roles = tuple(operation.rows()), operation.roles()
+        operation = _OperationRowBuilder(story, architecture)
+        rows, roles = tuple(operation.build_rows()), operation.roles()
     return SequenceDiagram(rows, roles, frozenset(step.fact.node for step in story.steps))
 
 
-def has_client(story: Story) -> bool:
+def has_client_request(story: Story) -> bool:
     """Return whether the trace of an operation includes the client's request. It doesn't if the
     request came through another node that did not trace it.
     """
@@ -105,14 +105,14 @@ def has_client(story: Story) -> bool:
     )
 
 
-def operation_labels(kind: str, key: str) -> tuple[str, ...]:
+def operation_label_variants(kind: str, key: str) -> tuple[str, ...]:
     """Return a label such as "put cat" in several lengths, longest first."""
     _, slash, last = key.rpartition("/")
     return (f"{kind} {key}", *([f"{kind} …/{last}"] if slash else []), kind)
 
 
-def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
-    terms = message_terms(arrow.kind)
+def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
+    terms = labels_for_message_kind(arrow.kind)
     explanation = tuple(
         each.format(source=fact.node, target=arrow.to) for each in terms.explanation
     )
@@ -121,7 +121,7 @@ def _message_row(fact: Fact, arrow: Arrow) -> SequenceRow:
             explanation[0],
             f"{arrow.to} never reported its arrival, so it is presumed lost.",
         )
-    role = FAMILY_ROLES[family_of(arrow.kind)]
+    role = FAMILY_ROLES[message_family_of(arrow.kind)]
     if terms.reply and role == "accent":
         role = "good"
     shape = "reply" if terms.reply else "request"
@@ -139,14 +139,14 @@ def _annotation_row(
     return SequenceRow(fact, shape, fact.node, fact.node, labels, role, topic, explanation)
 
 
-class _Operation:
+class _OperationRowBuilder:
     """Builds the rows of a client operation or of a background exchange."""
 
     def __init__(self, story: Story, architecture: ArchitectureName) -> None:
         self._story = story
         self._architecture = architecture
         self._arrows = {arrow.sent: arrow for arrow in story.arrows}
-        self._has_client = has_client(story)
+        self._has_client = has_client_request(story)
         self._owners: tuple[NodeId, ...] = ()
         self._hints: dict[NodeId, NodeId] = {}
         self._coordinator = story.about
@@ -179,7 +179,7 @@ class _Operation:
             roles[self._coordinator] = "coordinator" if masterless else "master"
         return roles
 
-    def rows(self) -> Iterator[SequenceRow]:
+    def build_rows(self) -> Iterator[SequenceRow]:
         decided = False
         for step in self._story.steps:
             fact = step.fact
@@ -187,21 +187,21 @@ class _Operation:
                 case OperationStarted() as request if fact.id == self._story.root:
                     yield self._request(fact, request)
                 case MessageSent():
-                    yield self._message(fact, self._arrows[fact.id], decided=decided)
+                    yield self._node_message_row(fact, self._arrows[fact.id], decided=decided)
                 case OperationFinished() as result:
                     if fact.node == self._coordinator:
                         decided = True
                         yield from self._untraced_replicas(fact, result)
-                        yield self._decision(fact, result)
+                        yield self._outcome_row(fact, result)
                     elif not decided and result.replicas:
-                        yield self._untraced(fact, result)
+                        yield self._untraced_note_row(fact, result)
                     if fact.node == self._story.about and self._has_client:
-                        yield self._response(fact, result)
+                        yield self._response_row(fact, result)
                 case _:
-                    yield from self._notes(fact)
+                    yield from self._note_rows(fact)
 
     def _request(self, fact: Fact, request: OperationStarted) -> SequenceRow:
-        labels = operation_labels(request.kind, request.key)
+        labels = operation_label_variants(request.kind, request.key)
         placement: tuple[str, ...] = ()
         if self._architecture == "masterless" and request.owners:
             placement = (
@@ -214,7 +214,7 @@ class _Operation:
         text = f"A client sends {labels[0]} to {fact.node}.", *placement
         return SequenceRow(fact, "request", CLIENT, fact.node, labels, "accent", "Request", text)
 
-    def _message(self, fact: Fact, arrow: Arrow, *, decided: bool) -> SequenceRow:
+    def _node_message_row(self, fact: Fact, arrow: MessageArrow, *, decided: bool) -> SequenceRow:
         row = _message_row(fact, arrow)
         if arrow.kind == "replicawrite" and arrow.to in self._hints:
             absent = self._hints[arrow.to]
@@ -246,7 +246,7 @@ class _Operation:
                 return replace(row, role="muted", explanation=text)
         return row
 
-    def _decision(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+    def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
         if _role_of(result) == "bad":
             text = (
@@ -305,7 +305,7 @@ class _Operation:
         labels = (f"{subject} not traced", "not traced")
         yield _annotation_row(fact, "note", labels, "muted", "Untraced messages", *text)
 
-    def _untraced(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+    def _untraced_note_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         text = (
             f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",
             f"The messages of {self._coordinator} are missing, because nodes trace only a sample.",
@@ -313,7 +313,7 @@ class _Operation:
         labels = ("replication not traced", "not traced")
         return _annotation_row(fact, "note", labels, "muted", "Sampling", *text)
 
-    def _response(self, fact: Fact, result: OperationFinished) -> SequenceRow:
+    def _response_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         took = latency(result.took_us)
         text = (f"{fact.node} returns “{result.outcome}” to the client after {took}.",)
         if result.siblings > 1:
@@ -323,7 +323,7 @@ class _Operation:
             fact, "reply", fact.node, CLIENT, labels, _role_of(result), "Response", text
         )
 
-    def _notes(self, fact: Fact) -> Iterator[SequenceRow]:
+    def _note_rows(self, fact: Fact) -> Iterator[SequenceRow]:
         match fact.payload:
             case HintStored(target=target) if fact.node == self._coordinator:
                 text = (
@@ -353,7 +353,7 @@ def _role_of(result: OperationFinished) -> str:
     return "good" if result.outcome in ("ok", "absent") else "bad"
 
 
-def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
+def _failure_detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
     """Yield the rows of a sequence diagram that shows how a node's failure was detected.
 
     The rows show the first missed probe, the messages, and the first and last node to report each
@@ -379,12 +379,12 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
                 labels = (f"no ack in {latency(waited)}", "no ack")
                 yield _annotation_row(fact, "note", labels, "muted", "Missed probe", *text)
             case MemberChanged(claim=claim) if fact is changes[claim.state][0]:
-                row = _first_change(fact, claim.name, claim.state)
-                yield _as_polled(row, [fact], claim) if polled else row
+                row = _first_state_change_row(fact, claim.name, claim.state)
+                yield _with_polling_note(row, [fact], claim) if polled else row
             case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
-                row = _last_change(changes[claim.state], claim.name, claim.state)
+                row = _last_state_change_row(changes[claim.state], claim.name, claim.state)
                 if polled:
-                    row = _as_polled(
+                    row = _with_polling_note(
                         replace(row, labels=row.labels[1:]), changes[claim.state], claim
                     )
                 yield row
@@ -392,7 +392,7 @@ def _detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]:
                 pass
 
 
-def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
+def _with_polling_note(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceRow:
     """Return a diagram row with a note that its membership change was found by polling.
 
     An external system doesn't report how or exactly when such a change happened.
@@ -404,7 +404,7 @@ def _as_polled(row: SequenceRow, changes: list[Fact], claim: Claim) -> SequenceR
     return replace(row, explanation=text)
 
 
-def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRow:
+def _first_state_change_row(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRow:
     if state is MemberState.SUSPECT:
         text = (
             f"{fact.node} marks {subject} as suspect.",
@@ -421,7 +421,7 @@ def _first_change(fact: Fact, subject: NodeId, state: MemberState) -> SequenceRo
     )
 
 
-def _last_change(changes: list[Fact], subject: NodeId, state: MemberState) -> SequenceRow:
+def _last_state_change_row(changes: list[Fact], subject: NodeId, state: MemberState) -> SequenceRow:
     last = changes[-1]
     delay = latency(max(fact.at for fact in changes) - min(fact.at for fact in changes))
     count = f"{len(changes)}{'+' if len(changes) >= LEARNERS_MAX else ''}"

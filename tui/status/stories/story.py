@@ -30,7 +30,7 @@ from cluster.facts import (
 )
 from cluster.values.members import MemberState, NodeId
 from tui.status.stories.trace_index import TraceIndex, accused
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 
 LATE_US: Final = 400_000
 """Microseconds after which a message with no reported arrival is presumed lost."""
@@ -69,11 +69,11 @@ class StoryTopic(Struct, frozen=True):
     name: str
 
     @property
-    def written(self) -> str:
+    def display_text(self) -> str:
         return self.name if self.subject == "operation" else f"failures of {self.name}"
 
 
-class StoryStep(Struct, frozen=True):
+class TraceStep(Struct, frozen=True):
     """One event in a trace, with the steps that caused it."""
 
     fact: Fact
@@ -92,11 +92,11 @@ class StoryStep(Struct, frozen=True):
         return self.fact.hlc, self.fact.node, self.fact.seq
 
 
-_STEPS: Final = Memo[dict[FactId, StoryStep]](32)
+_STEPS: Final = IdentityCache[dict[FactId, TraceStep]](32)
 """The steps of recently drawn stories, by identifier."""
 
 
-class Arrow(Struct, frozen=True):
+class MessageArrow(Struct, frozen=True):
     """A message in a trace, drawn as an arrow."""
 
     sent: FactId
@@ -117,8 +117,8 @@ class Story(Struct, frozen=True):
     about: NodeId
     """The node where an operation or an exchange starts, or the accused member."""
     key: str
-    steps: tuple[StoryStep, ...]
-    arrows: tuple[Arrow, ...]
+    steps: tuple[TraceStep, ...]
+    arrows: tuple[MessageArrow, ...]
     more: int = 0
     """Number of steps that were omitted because they exceed `STEPS_MAX`."""
 
@@ -128,15 +128,15 @@ class Story(Struct, frozen=True):
         return self.steps[0].fact.at
 
     @property
-    def lanes(self) -> tuple[NodeId, ...]:
+    def participants(self) -> tuple[NodeId, ...]:
         """The participating nodes, in order of appearance."""
         names = dict.fromkeys(step.fact.node for step in self.steps)
         names |= dict.fromkeys(arrow.to for arrow in self.arrows)
-        names |= dict.fromkeys(name for _, name in self.unseen_copies)
+        names |= dict.fromkeys(name for _, name in self.untraced_replicas)
         return tuple(names)
 
     @property
-    def unseen_copies(self) -> tuple[tuple[StoryStep, NodeId], ...]:
+    def untraced_replicas(self) -> tuple[tuple[TraceStep, NodeId], ...]:
         """The replicas that confirmed a write although the trace has no message for them. Each
         entry is the step that reports the confirmation, and the replica's name.
         """
@@ -149,7 +149,7 @@ class Story(Struct, frozen=True):
             if name not in seen
         )
 
-    def step(self, name: FactId | None) -> StoryStep | None:
+    def step(self, name: FactId | None) -> TraceStep | None:
         steps = _STEPS.get(self.steps, None, lambda: {step.id: step for step in self.steps})
         return steps.get(name) if name is not None else None
 
@@ -160,7 +160,7 @@ class Story(Struct, frozen=True):
     def before(self, name: FactId) -> set[FactId]:
         """Return the IDs of a step and of all its direct and indirect causes."""
         causes = {step.id: step.causes for step in self.steps}
-        return _closure(name, causes)
+        return _transitive_closure(name, causes)
 
     def after(self, name: FactId) -> set[FactId]:
         """Return the IDs of a step and of all its direct and indirect effects."""
@@ -168,10 +168,10 @@ class Story(Struct, frozen=True):
         for step in self.steps:
             for cause in step.causes:
                 effects.setdefault(cause, []).append(step.id)
-        return _closure(name, effects)
+        return _transitive_closure(name, effects)
 
 
-def _closure(
+def _transitive_closure(
     start: FactId, links: dict[FactId, tuple[FactId, ...]] | dict[FactId, list[FactId]]
 ) -> set[FactId]:
     visited = {start}
@@ -194,15 +194,15 @@ def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
     match root.payload:
         case OperationStarted(key=key):
             facts = _collect_effects(index, root)
-            return _assemble_story("operation", root, root.node, key, facts, index, now)
+            return _assemble_trace("operation", root, root.node, key, facts, index, now)
         case MessageSent():
-            return _assemble_story(
+            return _assemble_trace(
                 "exchange", root, root.node, "", _collect_effects(index, root), index, now
             )
         case payload:
             about = accused(payload) or root.node
-            facts = _detection_facts(index, about, root)
-            return _assemble_story("accusation", root, about, "", facts, index, now)
+            facts = _failure_detection_facts(index, about, root)
+            return _assemble_trace("accusation", root, about, "", facts, index, now)
 
 
 _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
@@ -222,13 +222,13 @@ def _collect_effects(index: TraceIndex, root: Fact) -> list[Fact]:
     return list(facts.values())
 
 
-def _detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
+def _failure_detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     """Return the missed probes and each node's membership changes for one failure detection.
 
     Indirect probes are included only for the first node that missed a probe, to keep the diagram
     readable.
     """
-    reports = _accusations(index, subject, root)
+    reports = _suspicion_facts(index, subject, root)
     first: dict[tuple[NodeId, str], Fact] = {}
     for fact in reports:
         match fact.payload:
@@ -258,13 +258,13 @@ def _detection_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
     return list(facts.values())
 
 
-def _accusations(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
+def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     """Return the events in which peers report a node as unresponsive, suspect or dead, oldest
     first. Only events from the same failure as `root` are included.
     """
     reports = [
         fact
-        for fact in index.accusations()
+        for fact in index.suspicion_facts()
         if abs(fact.at - root.at) <= EPISODE_US and accused(fact.payload) == subject
     ]
     reports.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
@@ -274,10 +274,10 @@ def _accusations(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fact]:
     return reports[position:]
 
 
-def _assemble_story(
+def _assemble_trace(
     subject: StoryKind,
     root: Fact,
-    about: NodeId,
+    subject_node: NodeId,
     key: str,
     facts: list[Fact],
     index: TraceIndex,
@@ -286,8 +286,8 @@ def _assemble_story(
     facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     kept = facts[:STEPS_MAX]
     names = {fact.id for fact in kept}
-    steps: list[StoryStep] = []
-    arrows: list[Arrow] = []
+    steps: list[TraceStep] = []
+    arrows: list[MessageArrow] = []
     learned: dict[tuple[NodeId, NodeId, MemberState], Fact] = {}
     for fact in kept:
         causes = tuple(c.id for c in index.causes(fact) if c.id in names)
@@ -301,20 +301,22 @@ def _assemble_story(
                 )
                 received = arrival.id if arrival is not None and arrival.id in names else None
                 lost = arrival is None and now - fact.at > LATE_US
-                arrows.append(Arrow(fact.id, to, kind, received, lost))
+                arrows.append(MessageArrow(fact.id, to, kind, received, lost))
                 if not causes and subject == "accusation":
                     known = [f for (node, _, _), f in learned.items() if node == fact.node]
                     causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
             case _:
                 pass
-        steps.append(StoryStep(fact, causes, inferred))
-    return Story(subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept))
+        steps.append(TraceStep(fact, causes, inferred))
+    return Story(
+        subject, root.id, subject_node, key, tuple(steps), tuple(arrows), len(facts) - len(kept)
+    )
 
 
 # --- selecting a story ---------------------------------------------------------------------------
 
 
-def topic_of(story: Story) -> StoryTopic:
+def filter_for_trace(story: Story) -> StoryTopic:
     operation = story.subject == "operation"
     return StoryTopic(story.subject, story.key if operation else story.about)
 
@@ -330,10 +332,10 @@ def story_roots(
     for fact in index.operations():
         if len(roots) >= count:
             break
-        if fact.at <= now and _is_about(fact, topic) and not any(index.causes(fact)):
+        if fact.at <= now and _matches_filter(fact, topic) and not any(index.causes(fact)):
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}
-    for fact in index.accusations():
+    for fact in index.suspicion_facts():
         subject = accused(fact.payload)
         earliest = accusations.get(subject) if subject is not None else None
         if (
@@ -348,7 +350,7 @@ def story_roots(
     return roots
 
 
-def _is_about(fact: Fact, topic: StoryTopic | None) -> bool:
+def _matches_filter(fact: Fact, topic: StoryTopic | None) -> bool:
     if topic is None:
         return True
     payload = fact.payload
@@ -359,7 +361,7 @@ def _is_about(fact: Fact, topic: StoryTopic | None) -> bool:
     )
 
 
-def default_story(index: TraceIndex, now: int) -> Story | None:
+def default_trace(index: TraceIndex, now: int) -> Story | None:
     """Select the trace to show by default: a recent failure detection if there is one, otherwise a
     recent operation.
 
@@ -399,7 +401,7 @@ def _display_priority(story: Story) -> int:
 GOSSIP: Final = ("gossip", "pushpull", "hello")
 
 
-class SideMessage(Struct, frozen=True):
+class ConcurrentGossip(Struct, frozen=True):
     """A gossip message that was sent during a traced operation but is unrelated to it."""
 
     sent: Fact
@@ -412,24 +414,24 @@ SIDE_MESSAGES_MAX: Final = 60
 """Maximum number of unrelated gossip messages to draw, so that they don't obscure the story."""
 
 
-def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[SideMessage]:
+def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[ConcurrentGossip]:
     """Return the gossip messages that the nodes of a trace exchanged while that trace was in
     progress.
     """
     drawn = {step.id for step in story.steps}
-    messages: list[SideMessage] = []
-    for fact in index.between(story.began, max(step.fact.at for step in story.steps)):
+    messages: list[ConcurrentGossip] = []
+    for fact in index.facts_between(story.began, max(step.fact.at for step in story.steps)):
         if len(messages) >= SIDE_MESSAGES_MAX:
             break
-        if fact.id in drawn or fact.node not in story.lanes:
+        if fact.id in drawn or fact.node not in story.participants:
             continue
         match fact.payload:
-            case MessageSent(to=to, kind=kind) if kind in GOSSIP and to in story.lanes:
+            case MessageSent(to=to, kind=kind) if kind in GOSSIP and to in story.participants:
                 arrival = next(
                     (e for e in index.effects(fact) if isinstance(e.payload, MessageReceived)), None
                 )
                 lost = arrival is None and now - fact.at > LATE_US
-                messages.append(SideMessage(fact, to, arrival, lost))
+                messages.append(ConcurrentGossip(fact, to, arrival, lost))
             case _:
                 pass
     return messages
@@ -455,7 +457,7 @@ def operation_result(story: Story) -> OperationFinished | None:
     return next((payload for payload in payloads if isinstance(payload, OperationFinished)), None)
 
 
-def reported_states(story: Story) -> set[MemberState]:
+def reported_member_states(story: Story) -> set[MemberState]:
     """Return the states that peers reported for the suspected node during a failure detection."""
     payloads = (step.fact.payload for step in story.steps)
     claims = (payload.claim for payload in payloads if isinstance(payload, MemberChanged))

@@ -9,9 +9,15 @@ from typing import Final, NamedTuple
 
 from cluster.facts import Fact, MessageSent, OperationStarted
 from cluster.values.members import MemberState
-from tui.status.stories.sequence import operation_labels
-from tui.status.stories.story import SETTLED_US, Story, build_story, operation_kind, reported_states
-from tui.status.stories.story_playback import KeptStories, best_operation, in_split
+from tui.status.stories.sequence import operation_label_variants
+from tui.status.stories.story import (
+    SETTLED_US,
+    Story,
+    build_story,
+    operation_kind,
+    reported_member_states,
+)
+from tui.status.stories.story_playback import SavedTraces, best_example_trace, is_caused_by_split
 from tui.status.stories.trace_index import TraceIndex
 
 YOURS: Final = "YOURS"
@@ -41,21 +47,21 @@ class StoryEntry(NamedTuple):
 
 
 def story_entries(
-    index: TraceIndex, retained: KeptStories, now: int, current: Story | None
+    index: TraceIndex, retained: SavedTraces, now: int, current: Story | None
 ) -> list[StoryEntry]:
     """Return the entries of the list of traces in display order.
 
     The entry for `current` stays in the list even after its events have left the trace buffer.
     """
     entries = [
-        StoryEntry(_own_id(story), YOURS, operation_labels(operation_kind(story), story.key), "accent", story)
+        StoryEntry(_own_id(story), YOURS, operation_label_variants(operation_kind(story), story.key), "accent", story)
         for story in retained.user_operations
         if story.began <= now
     ]  # fmt: skip
     accused = current is not None and current.subject == "accusation"
     detection = current if accused else retained.detection
     if detection is not None and detection.began <= now:
-        group = SPLIT if in_split(detection, retained) else _detection_group(detection)
+        group = SPLIT if is_caused_by_split(detection, retained) else _detection_heading(detection)
         entries.append(StoryEntry("detection", group, ("detection",), "gossip", detection))
         same_node = retained.detection is not None and retained.detection.about == detection.about
         if same_node and retained.first_hint is not None and retained.first_hint.began <= now:
@@ -68,7 +74,7 @@ def story_entries(
     return entries
 
 
-def entry_id(story: Story, retained: KeptStories) -> str:
+def entry_id(story: Story, retained: SavedTraces) -> str:
     """Return the ID of the list entry under which a trace appears."""
     match story.subject:
         case "accusation":
@@ -85,7 +91,7 @@ def entry_id(story: Story, retained: KeptStories) -> str:
 
 
 def open_entry(
-    index: TraceIndex, retained: KeptStories, entry: StoryEntry, now: int
+    index: TraceIndex, retained: SavedTraces, entry: StoryEntry, now: int
 ) -> Story | None:
     """Return the trace to show when the user selects a list entry. Return None if the trace buffer
     no longer has a matching trace.
@@ -94,13 +100,13 @@ def open_entry(
         return entry.story
     roots = _roots(index, retained, entry.id, now)
     if entry.id not in _EXCHANGES:
-        return best_operation(index, roots, now)
+        return best_example_trace(index, roots, now)
     root = next(roots, None)
     return build_story(index, root, now) if root is not None else None
 
 
-def _detection_group(story: Story) -> str:
-    is_dead = MemberState.DEAD in reported_states(story)
+def _detection_heading(story: Story) -> str:
+    is_dead = MemberState.DEAD in reported_member_states(story)
     return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {story.about}"
 
 
@@ -108,12 +114,12 @@ def _own_id(story: Story) -> str:
     return f"{operation_kind(story)} {story.key}"
 
 
-def _roots(index: TraceIndex, retained: KeptStories, name: str, now: int) -> Iterator[Fact]:
+def _roots(index: TraceIndex, retained: SavedTraces, name: str, now: int) -> Iterator[Fact]:
     """Find the completed traces of one kind of background traffic. Yield the first event of each
     trace, newest first.
     """
     if name in _EXCHANGES:
-        facts = index.openers(name)
+        facts = index.exchange_starts(name)
     else:
         own = {(operation_kind(story), story.key) for story in retained.user_operations}
         first_hint = retained.first_hint.root if retained.first_hint is not None else None

@@ -1,7 +1,7 @@
 """Chooses the story that plays in slow motion, and keeps the stories that the user might open later.
 
 The trace covers only a few seconds, which is less than a person needs to read one story. The
-dashboard therefore passes `KeptStories` from frame to frame through `refresh_stories`. A caller
+dashboard therefore passes `SavedTraces` from frame to frame through `refresh_saved_traces`. A caller
 without that state, such as an export, starts from `NO_STORIES` and gets a story that depends only
 on the view and the time.
 """
@@ -19,7 +19,7 @@ from cluster.facts import Fact, HintStored, OperationFinished, OperationStarted
 from cluster.outbox import format_key
 from cluster.values.members import MemberState
 from tui.status.state.agreement import is_live
-from tui.status.stories.sequence import has_client, sequence_of
+from tui.status.stories.sequence import has_client_request, sequence_diagram_of
 from tui.status.stories.story import (
     EPISODE_US,
     FRESH_US,
@@ -29,11 +29,11 @@ from tui.status.stories.story import (
     accused,
     build_story,
     operation_kind,
-    reported_states,
+    reported_member_states,
     story_roots,
 )
 from tui.status.stories.trace_index import TraceIndex
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 ROW_US: Final = 600_000
@@ -56,7 +56,7 @@ reported.
 """
 
 
-class KeptStories(Struct, frozen=True):
+class SavedTraces(Struct, frozen=True):
     """The saved traces and the playback state that the dashboard carries from one frame to the
     next.
     """
@@ -81,14 +81,14 @@ class KeptStories(Struct, frozen=True):
     """The start of the network split that caused `detection`. Zero if it had another cause."""
 
 
-NO_STORIES: Final = KeptStories()
-_FROM_SCRATCH: Final = Memo[KeptStories](8)
-_BEST: Final = Memo[Story](8)
+NO_STORIES: Final = SavedTraces()
+_FROM_SCRATCH: Final = IdentityCache[SavedTraces](8)
+_BEST: Final = IdentityCache[Story](8)
 
 
-def refresh_stories(
-    retained: KeptStories, view: ClusterView, now: int, key: str, speed: float | None = None
-) -> KeptStories:
+def refresh_saved_traces(
+    retained: SavedTraces, view: ClusterView, now: int, key: str, speed: float | None = None
+) -> SavedTraces:
     """Return the saved traces, updated to `now`. `key` is the key that the user follows, or an
     empty string.
     """
@@ -105,14 +105,14 @@ def refresh_stories(
     return _search(retained, view, now, key)
 
 
-def rows_played(retained: KeptStories, now: int) -> int:
+def count_played_rows(retained: SavedTraces, now: int) -> int:
     """Return how many diagram rows the playback has reached. The number keeps growing after the
     last row.
     """
     return int(max(0, now - retained.playing_since) / (ROW_US * retained.speed)) + 1
 
 
-def is_current(story: Story, view: ClusterView) -> bool:
+def reflects_current_state(story: Story, view: ClusterView) -> bool:
     """Return whether a trace still reflects the cluster's state.
 
     A trace is outdated once a fault, a membership change or a completed recovery has followed its
@@ -129,32 +129,32 @@ def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
     """Return whether a trace shows a false alarm: a node was suspected, but no live node suspects
     it any more.
     """
-    if reported_states(story) != {MemberState.SUSPECT}:
+    if reported_member_states(story) != {MemberState.SUSPECT}:
         return False
     beliefs = (node.opinions.get(story.about) for node in view.nodes.values() if is_live(node, now))
     states = {belief.state for belief in beliefs if belief is not None}
     return states == {MemberState.ALIVE}
 
 
-def in_split(story: Story, retained: KeptStories) -> bool:
+def is_caused_by_split(story: Story, retained: SavedTraces) -> bool:
     """Return whether a trace shows a failure detection that the latest network split caused."""
     return story.subject == "accusation" and 0 < retained.split_at <= story.began
 
 
-def _search(retained: KeptStories, view: ClusterView, now: int, key: str) -> KeptStories:
+def _search(retained: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
     yours = retained.user_operations
     if key:
         searched = min(retained.at, now) - RECENT_US if key == retained.key else 0
-        yours = _user_stories(yours, TraceIndex(view.trace, searched), now, key)
-    detection, first_hint = _failure_stories(retained, view, now)
+        yours = _user_operation_traces(yours, TraceIndex(view.trace, searched), now, key)
+    detection, first_hint = _detection_and_hint_traces(retained, view, now)
     playing, since = _next_playing(retained, yours, view, now, key)
-    split_at = _split_start(view, detection, now) if detection is not None else 0
-    return KeptStories(
+    split_at = _split_start_us(view, detection, now) if detection is not None else 0
+    return SavedTraces(
         now, key, yours, detection, first_hint, playing, since, retained.speed, view.facts, split_at
     )
 
 
-def _split_start(view: ClusterView, detection: Story, now: int) -> int:
+def _split_start_us(view: ClusterView, detection: Story, now: int) -> int:
     """Return the start time of the network split that was in effect when a failure detection began.
     Return 0 if the network was not split then.
     """
@@ -166,7 +166,7 @@ def _split_start(view: ClusterView, detection: Story, now: int) -> int:
     return 0
 
 
-def _more_complete(old: Story | None, new: Story) -> Story:
+def _more_complete_trace(old: Story | None, new: Story) -> Story:
     """Choose between a saved trace and a newly built one.
 
     The new trace is normally returned. The old trace is kept if both start with the same event and
@@ -177,7 +177,7 @@ def _more_complete(old: Story | None, new: Story) -> Story:
     return old if len(new.steps) < len(old.steps) or new == old else new
 
 
-def _user_stories(
+def _user_operation_traces(
     stories: tuple[Story, ...], index: TraceIndex, now: int, key: str
 ) -> tuple[Story, ...]:
     latest = {(operation_kind(story), story.key): story for story in stories}
@@ -186,13 +186,13 @@ def _user_stories(
         story = build_story(index, root, now)
         slot = operation_kind(story), story.key
         old = latest.get(slot)
-        if has_client(story) and (old is None or old.began <= story.began):
-            latest[slot] = _more_complete(old, story)
+        if has_client_request(story) and (old is None or old.began <= story.began):
+            latest[slot] = _more_complete_trace(old, story)
     return tuple(sorted(latest.values(), key=lambda story: story.began)[-USER_STORIES_MAX:])
 
 
-def _failure_stories(
-    retained: KeptStories, view: ClusterView, now: int
+def _detection_and_hint_traces(
+    retained: SavedTraces, view: ClusterView, now: int
 ) -> tuple[Story | None, Story | None]:
     detection, first_hint = retained.detection, retained.first_hint
     accused_at = next(
@@ -208,7 +208,7 @@ def _failure_stories(
     roots = story_roots(index, now, 0)
     if (
         detection is not None
-        and _split_start(view, detection, now)
+        and _split_start_us(view, detection, now)
         and not any(detection.began < m.at and m.kind in ("fault", "heal") for m in view.marks)
     ):
         # Every node is accused in a split. The first story stays, so that it can be read.
@@ -224,7 +224,7 @@ def _failure_stories(
             break  # The trace has dropped the start of the same failure.
         if detection is None or story.root != detection.root:
             first_hint = None
-        detection = _more_complete(detection, story)
+        detection = _more_complete_trace(detection, story)
     if detection is not None and first_hint is None:
         first_hint = _first_hint(index, detection, now)
     return detection, first_hint
@@ -233,7 +233,7 @@ def _failure_stories(
 def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
     hints = (
         fact
-        for fact in index.between(detection.began, now - SETTLED_US)
+        for fact in index.facts_between(detection.began, now - SETTLED_US)
         if isinstance(fact.payload, HintStored) and fact.payload.target == detection.about
     )
     for fact in hints:
@@ -245,7 +245,7 @@ def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
 
 
 def _next_playing(
-    retained: KeptStories, user_operations: tuple[Story, ...], view: ClusterView, now: int, key: str
+    retained: SavedTraces, user_operations: tuple[Story, ...], view: ClusterView, now: int, key: str
 ) -> tuple[Story | None, int]:
     """Return the trace to replay and the start time of its playback.
 
@@ -280,8 +280,8 @@ def _next_playing(
     earliest, latest = max(changed_at, since - RECENT_US), since - SETTLED_US
     index = TraceIndex(view.trace, earliest)
     recent = (fact for fact in index.operations() if earliest <= fact.at <= latest)
-    story = best_operation(index, recent, now)
-    return story or _any_story(TraceIndex(view.trace), since, changed_at, now), since
+    story = best_example_trace(index, recent, now)
+    return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
 
 
 def _play_time(story: Story, view: ClusterView) -> int:
@@ -290,63 +290,65 @@ def _play_time(story: Story, view: ClusterView) -> int:
     Background exchanges have no minimum time, so that a client operation soon replaces them.
     """
     shortest = 0 if story.subject == "exchange" else PLAY_US
-    return max(shortest, (len(sequence_of(story, view).rows) + 2) * ROW_US)
+    return max(shortest, (len(sequence_diagram_of(story, view).rows) + 2) * ROW_US)
 
 
-def _any_story(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
+def _fallback_trace(index: TraceIndex, start: int, changed_at: int, now: int) -> Story | None:
     """Return a fallback trace to replay: an older operation, a failure detection or a probe, in
     that order of preference.
     """
     until = start - SETTLED_US
     since = max(changed_at, until - FRESH_US)
     operations = (fact for fact in index.operations() if since <= fact.at <= until)
-    if (story := best_operation(index, operations, now)) is not None:
+    if (story := best_example_trace(index, operations, now)) is not None:
         return story
     for root in story_roots(index, now - SETTLED_US, 0)[:1]:
         if now - root.at < FRESH_US:
             return build_story(index, root, now)
-    probes = (f for kind in ("ping", "herald") for f in index.openers(kind) if f.at <= until)
+    probes = (
+        f for kind in ("ping", "herald") for f in index.exchange_starts(kind) if f.at <= until
+    )
     stories = (build_story(index, root, now) for root in islice(probes, CANDIDATES_MAX))
     story = max(stories, key=lambda story: len(story.arrows), default=None)
     if story is None and start < now:  # Nothing had been traced when this period began.
-        return _any_story(index, now, changed_at, now)
+        return _fallback_trace(index, now, changed_at, now)
     return story
 
 
-def best_operation(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
+def best_example_trace(index: TraceIndex, starts: Iterable[Fact], now: int) -> Story | None:
     """Choose the best operation to show as an example, and return its trace. Only the first few
     operations in `starts` are considered.
     """
     roots = list(islice((fact for fact in starts if not fact.causes), CANDIDATES_MAX))
     if not roots:
         return None
-    return _BEST.of(roots, None, lambda: _best_story(index, roots, now))
+    return _BEST.of(roots, None, lambda: _highest_scoring_trace(index, roots, now))
 
 
-def _best_story(index: TraceIndex, roots: list[Fact], now: int) -> Story:
+def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> Story:
     """Return the trace with the highest score. In a tie, the first one is chosen. To save time,
     traces that can't win are never built.
     """
-    bounds = [(_score_bound(index, root), -position) for position, root in enumerate(roots)]
+    bounds = [(_max_example_score(index, root), -position) for position, root in enumerate(roots)]
     built: dict[tuple[tuple[bool, ...], int], Story] = {}
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
             break
         story = build_story(index, roots[-order], now)
-        built[_score(story), order] = story
+        built[_example_score(story), order] = story
     return built[max(built)]
 
 
-def _score_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+def _max_example_score(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
     """Return an upper bound on the score of an operation's trace."""
     start = root.payload
     if not isinstance(start, OperationStarted):
         return (True,) * 5
-    hinted = any(isinstance(fact.payload, HintStored) for fact in index.of_key(start.key))
+    hinted = any(isinstance(fact.payload, HintStored) for fact in index.facts_for_key(start.key))
     return True, not start.key.startswith("room/"), start.kind != "get", hinted, True
 
 
-def _score(story: Story) -> tuple[bool, ...]:
+def _example_score(story: Story) -> tuple[bool, ...]:
     """Score how instructive an operation's trace is. Complete client writes rank highest,
     especially those that stored a hint.
     """
@@ -355,7 +357,7 @@ def _score(story: Story) -> tuple[bool, ...]:
     ends = sum(isinstance(payload, OperationFinished) for payload in payloads)
     forwarded = any(arrow.kind in ("forward", "relay") and not arrow.lost for arrow in story.arrows)
     return (
-        has_client(story) and ends == starts > forwarded,
+        has_client_request(story) and ends == starts > forwarded,
         not story.key.startswith("room/"),
         operation_kind(story) != "get",
         any(isinstance(payload, HintStored) for payload in payloads),

@@ -13,19 +13,24 @@ from msgspec.structs import replace
 
 from cluster.facts import Fact, FactId
 from tui.names import Action
-from tui.status.stories.sequence import SequenceDiagram, sequence_of
+from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import (
     FRESH_US,
     SETTLED_US,
     Story,
     StoryTopic,
     build_story,
-    default_story,
+    default_trace,
+    filter_for_trace,
     story_roots,
-    topic_of,
 )
 from tui.status.stories.story_list import entry_id, open_entry, story_entries
-from tui.status.stories.story_playback import NO_STORIES, KeptStories, is_refuted, refresh_stories
+from tui.status.stories.story_playback import (
+    NO_STORIES,
+    SavedTraces,
+    is_refuted,
+    refresh_saved_traces,
+)
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 
@@ -37,7 +42,7 @@ ROW_TARGET: Final = "step/"
 """Prefix of the click target of a row in the sequence diagram."""
 
 
-class StorySelection(Struct, frozen=True):
+class TraceSelection(Struct, frozen=True):
     """The state of the Messages tab."""
 
     story: Story | None = None
@@ -56,12 +61,12 @@ class StorySelection(Struct, frozen=True):
     """Whether the true-scale diagram replaces the sequence diagram."""
     row: int = 0
     """The selected row of the sequence diagram, because one step can have two rows."""
-    kept: KeptStories = NO_STORIES
+    kept: SavedTraces = NO_STORIES
     pictured: Story | None = None
     """The story that the cluster diagram shows in place of the playing story."""
 
 
-EMPTY_SELECTION = StorySelection()
+EMPTY_SELECTION = TraceSelection()
 ZOOMS: Final = 3
 """Number of zoom levels."""
 ZOOM: Final = 3
@@ -71,23 +76,23 @@ ZOOM_LEAST: Final = 5
 
 
 def keep_stories(
-    selection: StorySelection,
+    selection: TraceSelection,
     view: ClusterView,
     now: int,
     followed_key: str,
     speed: float | None = None,
-) -> StorySelection:
+) -> TraceSelection:
     """Update the saved traces. The dashboard calls this before it draws a frame.
 
     `speed` is the speed of a simulation, and None keeps the previous value.
     """
-    kept = refresh_stories(selection.kept, view, now, followed_key, speed)
+    kept = refresh_saved_traces(selection.kept, view, now, followed_key, speed)
     return selection if kept is selection.kept else replace(selection, kept=kept)
 
 
-def after_story_key(
-    selection: StorySelection, action: Action, view: ClusterView, now: int
-) -> StorySelection | None:
+def apply_trace_shortcut(
+    selection: TraceSelection, action: Action, view: ClusterView, now: int
+) -> TraceSelection | None:
     """Apply a keyboard shortcut to the Messages tab, and return the new selection. Return None if
     the tab doesn't handle the shortcut.
     """
@@ -96,17 +101,17 @@ def after_story_key(
             move = select_adjacent_step if selection.true_scale else _select_adjacent_row
             return move(view, now, selection, 1 if action == "next_node" else -1)
         case "right" | "left":
-            move = select_causal_step if selection.true_scale else _select_adjacent_entry
+            move = select_cause_or_effect if selection.true_scale else _select_adjacent_entry
             return move(view, now, selection, 1 if action == "right" else -1)
         case "older" | "newer":
-            return select_adjacent_story(view, now, selection, 1 if action == "newer" else -1)
+            return select_adjacent_trace(view, now, selection, 1 if action == "newer" else -1)
         case "only":
-            return toggle_story_filter(view, now, selection)
+            return toggle_trace_filter(view, now, selection)
         case "zoom" if selection.true_scale:
-            zoomed = zoom_in(view, now, selection)
+            zoomed = zoom_in_on_step(view, now, selection)
             return replace(zoomed, true_scale=zoomed.zoom > 0)
         case "zoom":
-            return replace(pin_story(view, now, selection), true_scale=True)
+            return replace(pin_displayed_trace(view, now, selection), true_scale=True)
         case "gossip":
             return replace(
                 selection, gossip=not (selection.gossip and selection.true_scale), true_scale=True
@@ -121,36 +126,36 @@ def after_story_key(
             return None
 
 
-def after_story_click(
-    selection: StorySelection, target: str, view: ClusterView
-) -> StorySelection | None:
+def apply_trace_click(
+    selection: TraceSelection, target: str, view: ClusterView
+) -> TraceSelection | None:
     """Apply a mouse click to the Messages tab, and return the new selection. Return None if the
     click was not on a trace or a step.
     """
     now = max(view.at, selection.kept.at)
     if target.startswith(ROW_TARGET):
-        story = displayed_story(view, now, selection)
+        story = displayed_trace(view, now, selection)
         row = int(target.removeprefix(ROW_TARGET))
         return selection if story is None else _select_row(view, selection, story, row)
     if not target.startswith(STORY_TARGET):
         return None
-    index, kept = TraceIndex(view.trace), _kept(view, now, selection)
+    index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
     for entry in story_entries(index, kept, now, selection.story):
         if STORY_TARGET + entry.id == target and (story := open_entry(index, kept, entry, now)):
             return replace(selection, story=story, step=None, only=None)
     return selection
 
 
-def selected_row(diagram: SequenceDiagram, selection: StorySelection) -> int | None:
+def selected_row_index(diagram: SequenceDiagram, selection: TraceSelection) -> int | None:
     """Return the index of the selected row, or None if the selected step has no row."""
     rows = [index for index, row in enumerate(diagram.rows) if row.fact.id == selection.step]
     return selection.row if selection.row in rows else next(iter(rows), None)
 
 
 def _select_row(
-    view: ClusterView, selection: StorySelection, story: Story, row: int
-) -> StorySelection:
-    rows = sequence_of(story, view).rows
+    view: ClusterView, selection: TraceSelection, story: Story, row: int
+) -> TraceSelection:
+    rows = sequence_diagram_of(story, view).rows
     if not rows:
         return replace(selection, story=story)
     row %= len(rows)
@@ -158,27 +163,27 @@ def _select_row(
 
 
 def _select_adjacent_row(
-    view: ClusterView, now: int, selection: StorySelection, step: int
-) -> StorySelection:
-    story = displayed_story(view, now, selection)
+    view: ClusterView, now: int, selection: TraceSelection, step: int
+) -> TraceSelection:
+    story = displayed_trace(view, now, selection)
     if story is None:
         return selection
-    row = selected_row(sequence_of(story, view), selection)
+    row = selected_row_index(sequence_diagram_of(story, view), selection)
     return _select_row(view, selection, story, min(0, step) if row is None else row + step)
 
 
 def _select_adjacent_entry(
-    view: ClusterView, now: int, selection: StorySelection, step: int
-) -> StorySelection:
+    view: ClusterView, now: int, selection: TraceSelection, step: int
+) -> TraceSelection:
     """Open the next or previous entry in the list of traces. If a filter is active, move through
     the matching traces instead.
     """
     if selection.only is not None:
-        return select_adjacent_story(view, now, selection, step)
+        return select_adjacent_trace(view, now, selection, step)
     index, kept, current = (
         TraceIndex(view.trace),
-        _kept(view, now, selection),
-        displayed_story(view, now, selection),
+        _refreshed_saved_traces(view, now, selection),
+        displayed_trace(view, now, selection),
     )
     entries = story_entries(index, kept, now, current)
     ids = [entry.id for entry in entries]
@@ -191,7 +196,7 @@ def _select_adjacent_entry(
     return selection
 
 
-def undo_selection(selection: StorySelection) -> StorySelection | None:
+def undo_selection(selection: TraceSelection) -> TraceSelection | None:
     """Go back one level in the Messages tab, and return the new selection.
 
     Successive calls close the time-scaled diagram, unpin the trace, and clear the filter. Return
@@ -204,23 +209,23 @@ def undo_selection(selection: StorySelection) -> StorySelection | None:
     return replace(selection, only=None, zoom=0) if selection.only or selection.zoom else None
 
 
-def toggle_story_filter(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
+def toggle_trace_filter(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
     """Switch the trace filter on or off. The filter shows only traces about the same key or node as
     the displayed trace.
     """
     if selection.only is not None:
         return replace(selection, only=None)
-    story = displayed_story(view, now, selection)
+    story = displayed_trace(view, now, selection)
     if story is None or story.subject == "exchange":
         return selection
-    return replace(selection, only=topic_of(story))
+    return replace(selection, only=filter_for_trace(story))
 
 
-def zoom_in(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
+def zoom_in_on_step(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
     """Pin the displayed trace and zoom in on the selected step. After the last zoom level, zoom
     out.
     """
-    story = displayed_story(view, now, selection)
+    story = displayed_trace(view, now, selection)
     if story is None:
         return selection
     zoom = (selection.zoom + 1) % ZOOMS
@@ -230,7 +235,7 @@ def zoom_in(view: ClusterView, now: int, selection: StorySelection) -> StorySele
     return replace(selection, story=story, step=step, zoom=zoom)
 
 
-def visible_step_range(story: Story, selection: StorySelection, limit: int = 0) -> tuple[int, int]:
+def visible_step_range(story: Story, selection: TraceSelection, limit: int = 0) -> tuple[int, int]:
     """Return the range of a trace's steps that is visible at the current zoom level. If `limit` is
     nonzero, the range has at most that many steps.
     """
@@ -245,7 +250,7 @@ def visible_step_range(story: Story, selection: StorySelection, limit: int = 0) 
     return first, first + wanted
 
 
-def displayed_story(view: ClusterView, now: int, selection: StorySelection) -> Story | None:
+def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> Story | None:
     """Return the trace to draw. A pinned trace is extended with the events that have arrived since
     it was selected.
     """
@@ -253,8 +258,12 @@ def displayed_story(view: ClusterView, now: int, selection: StorySelection) -> S
     story = selection.story
     if story is None or story.began > now:
         if selection.only is not None:
-            return _latest(index, _kept(view, now, selection), now, selection.only)
-        return _most_relevant(view, _kept(view, now, selection), now) or default_story(index, now)
+            return _latest(
+                index, _refreshed_saved_traces(view, now, selection), now, selection.only
+            )
+        return _most_relevant(
+            view, _refreshed_saved_traces(view, now, selection), now
+        ) or default_trace(index, now)
     root = index.fact(story.root)
     if root is None:
         return story
@@ -263,11 +272,11 @@ def displayed_story(view: ClusterView, now: int, selection: StorySelection) -> S
     return rebuilt if len(rebuilt.steps) >= len(story.steps) and rebuilt != story else story
 
 
-def _kept(view: ClusterView, now: int, selection: StorySelection) -> KeptStories:
-    return refresh_stories(selection.kept, view, now, selection.kept.key)
+def _refreshed_saved_traces(view: ClusterView, now: int, selection: TraceSelection) -> SavedTraces:
+    return refresh_saved_traces(selection.kept, view, now, selection.kept.key)
 
 
-def _most_relevant(view: ClusterView, retained: KeptStories, now: int) -> Story | None:
+def _most_relevant(view: ClusterView, retained: SavedTraces, now: int) -> Story | None:
     """Return the trace of the user's last operation or of a recent failure, whichever is newer.
 
     If there is neither, return the trace that is being replayed.
@@ -279,39 +288,39 @@ def _most_relevant(view: ClusterView, retained: KeptStories, now: int) -> Story 
     return max(stories, key=lambda story: story.began, default=retained.playing)
 
 
-def pin_story(view: ClusterView, now: int, selection: StorySelection) -> StorySelection:
+def pin_displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> TraceSelection:
     """Return a selection in which the displayed trace is pinned, so that newer traffic doesn't
     replace it.
     """
-    return replace(selection, story=displayed_story(view, now, selection))
+    return replace(selection, story=displayed_trace(view, now, selection))
 
 
 def select_adjacent_step(
-    view: ClusterView, now: int, selection: StorySelection, step: int
-) -> StorySelection:
+    view: ClusterView, now: int, selection: TraceSelection, direction: int
+) -> TraceSelection:
     """Select the next (1) or previous (-1) step in the time-scaled diagram of a trace. The
     selection wraps around at the ends.
     """
-    story = displayed_story(view, now, selection)
+    story = displayed_trace(view, now, selection)
     if story is None:
         return selection
     names = [story_step.id for story_step in story.steps]
     if selection.step is not None and selection.step in names:
-        position = (names.index(selection.step) + step) % len(names)
+        position = (names.index(selection.step) + direction) % len(names)
     else:
-        position = 0 if step > 0 else -1
+        position = 0 if direction > 0 else -1
     return replace(selection, story=story, step=names[position])
 
 
-def select_causal_step(
-    view: ClusterView, now: int, selection: StorySelection, step: int
-) -> StorySelection:
+def select_cause_or_effect(
+    view: ClusterView, now: int, selection: TraceSelection, direction: int
+) -> TraceSelection:
     """Select an effect (1) or a cause (-1) of the selected step, if it has one."""
-    story = displayed_story(view, now, selection)
+    story = displayed_trace(view, now, selection)
     current = story.step(selection.step) if story is not None else None
     if story is None or current is None:
-        return select_adjacent_step(view, now, selection, step)
-    if step > 0:
+        return select_adjacent_step(view, now, selection, direction)
+    if direction > 0:
         links = [story_step.id for story_step in story.steps if current.id in story_step.causes]
     else:
         known = {story_step.id for story_step in story.steps}
@@ -319,34 +328,34 @@ def select_causal_step(
     return replace(selection, story=story, step=links[0] if links else current.id)
 
 
-def select_adjacent_story(
-    view: ClusterView, now: int, selection: StorySelection, step: int
-) -> StorySelection:
+def select_adjacent_trace(
+    view: ClusterView, now: int, selection: TraceSelection, direction: int
+) -> TraceSelection:
     """Select the trace that began after (1) or before (-1) the displayed trace."""
     index = TraceIndex(view.trace)
-    story = displayed_story(view, now, selection)
-    roots = _filtered_roots(index, now, selection.only)[::-1]
+    story = displayed_trace(view, now, selection)
+    roots = _matching_trace_roots(index, now, selection.only)[::-1]
     if not roots:
         return selection
     names = [fact.id for fact in roots]
     if story is None:
         position = len(roots) - 1
     elif story.root in names:
-        position = names.index(story.root) + step
+        position = names.index(story.root) + direction
     else:
-        position = sum(root.at < story.began for root in roots) + min(0, step)
+        position = sum(root.at < story.began for root in roots) + min(0, direction)
     root = roots[min(max(0, position), len(roots) - 1)]
     return replace(selection, story=build_story(index, root, now), step=None)
 
 
-def _filtered_roots(index: TraceIndex, now: int, topic: StoryTopic | None) -> list[Fact]:
+def _matching_trace_roots(index: TraceIndex, now: int, topic: StoryTopic | None) -> list[Fact]:
     """Return the first event of each trace that matches the filter, newest first."""
     return story_roots(index, now) if topic is None else story_roots(index, now, ONLY_MAX, topic)
 
 
-def _latest(index: TraceIndex, retained: KeptStories, now: int, topic: StoryTopic) -> Story | None:
+def _latest(index: TraceIndex, retained: SavedTraces, now: int, topic: StoryTopic) -> Story | None:
     """Return the latest complete trace that matches the filter."""
-    if roots := _filtered_roots(index, now - SETTLED_US, topic):
+    if roots := _matching_trace_roots(index, now - SETTLED_US, topic):
         return build_story(index, roots[0], now)
     stories = (*reversed(retained.user_operations), retained.detection)
-    return next((s for s in stories if s and s.began <= now and topic_of(s) == topic), None)
+    return next((s for s in stories if s and s.began <= now and filter_for_trace(s) == topic), None)

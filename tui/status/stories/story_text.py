@@ -28,19 +28,19 @@ from cluster.facts import (
     SuspicionRefuted,
 )
 from cluster.values.members import NOBODY, MemberState, NodeId
-from tui.status.stories.message_terms import message_terms
+from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.story import (
     LEARNERS_MAX,
     Story,
-    StoryStep,
+    TraceStep,
     operation_kind,
     operation_result,
-    reported_states,
+    reported_member_states,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.status.text.event_log import fault_fact_text
 from tui.view.format import StatusLine, Tone, counted, duration, joined, latency, listed
-from tui.view.message_rates import family_of
+from tui.view.message_rates import message_family_of
 
 _ON_ARRIVAL: Final = {
     "replicawrite": "stores",
@@ -54,7 +54,7 @@ _ON_ARRIVAL: Final = {
 
 
 def _message_name(kind: str) -> str:
-    return message_terms(kind).labels[0]
+    return labels_for_message_kind(kind).labels[0]
 
 
 def step_label(fact: Fact, implied: NodeId | None = None) -> str:
@@ -99,13 +99,13 @@ def _membership_label(fact: Fact, implied: NodeId | None) -> str:
             return ""
 
 
-def describe_step(step: StoryStep, story: Story) -> str:
+def describe_step(step: TraceStep, story: Story) -> str:
     """Describe a step in one sentence, without its time."""
     fact = step.fact
     match fact.payload:
         case MessageSent(to=to, kind=kind, key=key, about=about):
             parts = (_message_name(kind), key, f"about {about}" if about else "")
-            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_delivery_text(step, story)}"
+            return f"{fact.node} → {to}   {' '.join(filter(None, parts))}, {_message_delivery_text(step, story)}"
         case MessageReceived(sender=sender, kind=kind):
             return f"{fact.node} receives “{_message_name(kind)}” from {sender}"
         case OperationStarted(kind=kind, key=key, owners=owners):
@@ -128,7 +128,7 @@ def describe_step(step: StoryStep, story: Story) -> str:
             return f"{fact.node}: {step_label(fact)}"
 
 
-def _delivery_text(step: StoryStep, story: Story) -> str:
+def _message_delivery_text(step: TraceStep, story: Story) -> str:
     arrow = next((a for a in story.arrows if a.sent == step.id), None)
     if arrow is None or (not arrow.lost and arrow.received is None):
         return "in flight"
@@ -139,19 +139,19 @@ def _delivery_text(step: StoryStep, story: Story) -> str:
     return f"arrived after {latency(max(0, took))}"
 
 
-def title(story: Story) -> str:
+def trace_title(story: Story) -> str:
     """Return the title of a trace, such as "put cat"."""
     match story.subject:
         case "accusation":
-            is_dead = MemberState.DEAD in reported_states(story)
+            is_dead = MemberState.DEAD in reported_member_states(story)
             return f"{'failure' if is_dead else 'suspicion'} of {story.about}"
         case "exchange":
-            return message_terms(story.arrows[0].kind).topic.lower()
+            return labels_for_message_kind(story.arrows[0].kind).topic.lower()
         case "operation":
             return f"{operation_kind(story) or 'operation'} {story.key}"
 
 
-def summarize_story(story: Story) -> StatusLine:
+def summarize_trace(story: Story) -> StatusLine:
     """Summarize a trace in one line."""
     match story.subject:
         case "accusation":
@@ -166,13 +166,13 @@ def summarize_story(story: Story) -> StatusLine:
 def summary_sentences(story: Story) -> list[str]:
     """Return the sentences of a trace's summary."""
     is_accusation = story.subject == "accusation"
-    return _summarize_accusation(story)[1] if is_accusation else [summarize_story(story).text]
+    return _summarize_accusation(story)[1] if is_accusation else [summarize_trace(story).text]
 
 
 def _summarize_exchange(story: Story) -> StatusLine:
     lost = sum(arrow.lost for arrow in story.arrows)
     text = (
-        f"{title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
+        f"{trace_title(story).capitalize()} from {story.about} to {story.arrows[0].to}:"
         f" {counted(len(story.arrows), 'traced message')}{f', {lost} presumed lost' if lost else ''}."
     )
     return StatusLine(text, "warn" if lost else "plain", text)
@@ -200,7 +200,7 @@ def _summarize_operation(story: Story) -> StatusLine:
         if isinstance(step.fact.payload, HintStored):
             clauses.append(f"{step.fact.node} keeps a hint for {step.fact.payload.target}")
             break
-    text = f"{title(story)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
+    text = f"{trace_title(story)} {outcome}{': ' if clauses else ''}{'; '.join(clauses)}."
     brief = f"{kind} {outcome}{f': {clauses[-1]}' if clauses else ''}."
     return StatusLine(text, tone, brief)
 
@@ -243,7 +243,7 @@ def hidden_messages_text(
     drawn = {step.id for step in story.steps} | shown_ids
     last = max(step.fact.at for step in story.steps)
     totals: Counter[str] = Counter()
-    for fact in index.between(story.began, last):
+    for fact in index.facts_between(story.began, last):
         if isinstance(fact.payload, MessageSent):
-            totals[family_of(fact.payload.kind)] += fact.id not in drawn
+            totals[message_family_of(fact.payload.kind)] += fact.id not in drawn
     return "  ".join(f"{family} {count}" for family, count in sorted(totals.items()) if count)

@@ -27,12 +27,12 @@ from cluster.facts import (
     SuspicionRaised,
 )
 from cluster.values.members import MemberState, NodeId
-from tui.view.memo import Memo
+from tui.view.memo import IdentityCache
 from tui.view.model import MessageId
 from tui.view.trace import CHUNKS_MAX, Trace
 
 
-class _Index(Struct, frozen=True):
+class _ChunkIndex(Struct, frozen=True):
     """The index of one packed chunk of the trace, or of the newest facts that are not packed yet."""
 
     facts: tuple[Fact, ...]
@@ -55,14 +55,14 @@ class _Index(Struct, frozen=True):
     """Sent messages that have no traced cause, by message kind."""
 
 
-_INDEXES: Final = Memo[_Index](CHUNKS_MAX + 8)
+_INDEXES: Final = IdentityCache[_ChunkIndex](CHUNKS_MAX + 8)
 """The indexes of one trace's chunks, with a margin."""
-_TAIL_INDEXES: Final = Memo[_Index](2)
+_TAIL_INDEXES: Final = IdentityCache[_ChunkIndex](2)
 
 
-def _index(facts: tuple[Fact, ...]) -> _Index:
+def _index(facts: tuple[Fact, ...]) -> _ChunkIndex:
     times = [fact.at for fact in facts]
-    index = _Index(facts, {}, {}, {}, {}, {}, {}, [], {}, min(times), max(times))
+    index = _ChunkIndex(facts, {}, {}, {}, {}, {}, {}, [], {}, min(times), max(times))
     by_id, effects = index.by_id, index.effects
     for fact in facts:
         by_id[fact.node, fact.epoch, fact.seq] = fact
@@ -110,7 +110,7 @@ class TraceIndex:
 
     def __init__(self, trace: Trace, since: int = 0) -> None:
         """Index the trace. Chunks that are older than `since` may be left out, which saves unpacking them."""
-        self._parts: list[_Index] = []
+        self._parts: list[_ChunkIndex] = []
         for chunk in reversed(trace.chunks):
             part = _INDEXES.get(chunk, None, lambda chunk=chunk: _index(tuple(chunk.facts())))
             self._parts.insert(0, part)
@@ -119,7 +119,7 @@ class TraceIndex:
         if trace.tail:
             self._parts.append(_TAIL_INDEXES.get(trace.tail, None, lambda: _index(trace.tail)))
 
-    def between(self, since: int, until: int) -> Iterator[Fact]:
+    def facts_between(self, since: int, until: int) -> Iterator[Fact]:
         """Yield the facts of a period, including both ends, in the order in which they were received."""
         for part in self._parts:
             if part.since <= until and part.until >= since:
@@ -130,19 +130,19 @@ class TraceIndex:
         for part in reversed(self._parts):
             yield from reversed(part.begins.values())
 
-    def openers(self, kind: str) -> Iterator[Fact]:
+    def exchange_starts(self, kind: str) -> Iterator[Fact]:
         """Yield the messages of one kind that start an exchange between nodes, newest first. These
         are the sent messages that no traced event caused.
         """
         for part in reversed(self._parts):
             yield from reversed(part.openers.get(kind, ()))
 
-    def accusations(self) -> Iterator[Fact]:
+    def suspicion_facts(self) -> Iterator[Fact]:
         """Yield the facts that report a member as unresponsive, suspect or dead, newest first."""
         for part in reversed(self._parts):
             yield from reversed(part.accusing)
 
-    def of_key(self, key: str) -> Iterator[Fact]:
+    def facts_for_key(self, key: str) -> Iterator[Fact]:
         """Yield the events that concern one key, oldest first. They include operation results,
         conflicting values, read repairs and hints.
         """
@@ -193,8 +193,8 @@ class TraceIndex:
         return related
 
 
-def _lookup_first(tables: Iterator[dict[MessageId, Fact]], name: MessageId) -> Fact | None:
+def _lookup_first(tables: Iterator[dict[MessageId, Fact]], message_id: MessageId) -> Fact | None:
     for table in tables:
-        if (fact := table.get(name)) is not None:
+        if (fact := table.get(message_id)) is not None:
             return fact
     return None

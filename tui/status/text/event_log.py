@@ -14,10 +14,10 @@ from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import MemberState, NodeId, natural_order
 from cluster.values.pipelines import Way
 from cluster.values.snapshot import RingTable
-from tui.status.state.legacy_findings import fault_amounts
+from tui.status.state.legacy_findings import fault_magnitude_by_peer
 from tui.view.format import Phrase, Tone, counted, duration, joined, latency, listed
 from tui.view.model import Upkeep
-from tui.view.rooms import Burst, BurstKind, RoomsRecovery
+from tui.view.rooms import BurstKind, RoomEventBurst, RoomsRecovery
 
 WAYS: Final[dict[Way, str]] = {
     "unbounded": "unbounded queues",
@@ -27,7 +27,7 @@ WAYS: Final[dict[Way, str]] = {
 """The ways in which a pipeline handles overload."""
 
 
-def belief_text(name: NodeId, state: MemberState) -> str:
+def member_status_text(name: NodeId, state: MemberState) -> str:
     """Describe a member's state, such as "n4 is suspect" or "n4 has left"."""
     return f"{name} has left" if state is MemberState.LEFT else f"{name} is {state.word}"
 
@@ -87,10 +87,10 @@ def fault_sentence(payload: FaultInjected | FaultHealed) -> str:
     return template.format(node=node or "The cluster", peers=peers)
 
 
-def own_fault_text(payload: FaultInjected) -> str:
+def transport_fault_text(payload: FaultInjected) -> str:
     """Describe a fault that was injected into the node's own transport."""
     peers = joined(payload.peers) or "all nodes"
-    amounts = [(peer or "everyone", amount) for peer, amount in fault_amounts(payload)]
+    amounts = [(peer or "everyone", amount) for peer, amount in fault_magnitude_by_peer(payload)]
     match payload.kind:
         case "loss":
             shares = [f"{percent} % with {peer}" for peer, percent in amounts]
@@ -123,7 +123,7 @@ def cut_off_text(names: Sequence[NodeId]) -> str:
     return f"{listed(list(names))} {'is' if len(names) == 1 else 'are'}{CUT_OFF}"
 
 
-def joins_text(names: Sequence[NodeId]) -> str:
+def nodes_joined_text(names: Sequence[NodeId]) -> str:
     return f"{listed(list(names))} {'joins' if len(names) == 1 else 'join'}"
 
 
@@ -158,7 +158,7 @@ def _replica_pairs(table: RingTable) -> set[ReplicaPair]:
 # --- summaries of many facts -----------------------------------------------------------------------
 
 
-def upkeep_text(upkeep: Upkeep) -> str:
+def maintenance_text(upkeep: Upkeep) -> str:
     """Summarize the maintenance work or the disk errors of one or more nodes."""
     alone = len(upkeep.nodes) == 1
     nodes = "" if alone else joined(sorted(upkeep.nodes, key=natural_order))
@@ -190,7 +190,7 @@ _BURST_TONES: Final[dict[BurstKind, Tone]] = {
 }
 
 
-def burst_phrase(burst: Burst) -> Phrase:
+def describe_room_burst(burst: RoomEventBurst) -> Phrase:
     """Return one log line that summarizes a series of similar room events on one node."""
     rooms, others = counted(burst.count, "room"), joined(burst.others)
     holds = "holds" if len(burst.others) == 1 else "hold"
@@ -216,7 +216,7 @@ def burst_phrase(burst: Burst) -> Phrase:
     return Phrase(texts[burst.kind], _BURST_TONES[burst.kind])
 
 
-def recovery_times(recovery: RoomsRecovery) -> str:
+def recovery_time_text(recovery: RoomsRecovery) -> str:
     """Describe the median time that a dead node's rooms took to restart. If the slowest room took
     much longer, its time is added.
     """
@@ -231,7 +231,7 @@ def _recovery_times(recovery: RoomsRecovery) -> tuple[str, str]:
     return worst, ""
 
 
-def recovery_phrase(recovery: RoomsRecovery) -> Phrase:
+def describe_room_recovery(recovery: RoomsRecovery) -> Phrase:
     """Describe how many rooms of a dead node have restarted on other nodes."""
     name, restarted = recovery.node, len(recovery.times)
     where = f"restarted on {joined(recovery.nodes, 2)}"

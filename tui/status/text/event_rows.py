@@ -43,7 +43,7 @@ class EventRow(NamedTuple):
         return self.lines[0].tone
 
 
-class _Summary(NamedTuple):
+class _MergedLineTemplates(NamedTuple):
     """The message templates for a kind of log line that can be merged with similar lines."""
 
     text: str
@@ -56,35 +56,37 @@ class _Summary(NamedTuple):
     """A shorter sentence with the field `subjects`, for a row in which no other variant fits."""
 
 
-_SUMMARIES: Final[dict[str, _Summary]] = {
-    "probe": _Summary("{subjects} missed probes from {nodes}"),
-    "suspect": _Summary("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
-    "confirmed": _Summary(
+_SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
+    "probe": _MergedLineTemplates("{subjects} missed probes from {nodes}"),
+    "suspect": _MergedLineTemplates("{nodes} suspect {subjects}", "{nodes} suspects {subjects}"),
+    "confirmed": _MergedLineTemplates(
         "{nodes} received confirmations against {subjects}",
         brief="Suspicion of {subjects} confirmed",
     ),
-    "dead": _Summary("{nodes} declared {subjects} dead"),
-    "removed": _Summary("{nodes} removed {subjects} from the cluster"),
-    "left": _Summary("{nodes} learned that {subjects} left"),
-    "forgotten": _Summary("{nodes} forgot {subjects} permanently"),
-    "rejoined": _Summary("{nodes} saw {subjects} rejoin"),
-    "alive": _Summary("{nodes} marked {subjects} as alive again"),
-    "met": _Summary("{nodes} discovered {subjects}", per_subject=False),
-    "suspect.refute": _Summary("{nodes} refuted a suspicion"),
-    "node.start": _Summary("{nodes} started"),
-    "ring": _Summary("{nodes} switched to a ring of {amount} nodes"),
-    "owner.filled": _Summary("{nodes} finished receiving partitions"),
-    "hints.stored": _Summary("{nodes} stored hints for {subjects}"),
-    "hints.delivered": _Summary("{nodes} delivered hints to {subjects}"),
-    "rr.repair": _Summary("{nodes} performed read repair"),
-    "read.failed": _Summary("Read attempts on {nodes} failed"),
-    "write.failed": _Summary("Write attempts on {nodes} failed"),
-    "follows": _Summary("{nodes} now follow {subjects}", "{nodes} now follows {subjects}"),
-    "rooms.opened": _Summary("{nodes} opened rooms"),
-    "rooms.moved": _Summary("{nodes} moved rooms to {subjects}"),
-    "rooms.died": _Summary("{nodes} took over rooms from dead nodes"),
-    "rooms.won": _Summary("{nodes} merged rooms that ran twice", per_subject=False),
-    "rooms.lost": _Summary("{nodes} stopped rooms that ran twice", per_subject=False),
+    "dead": _MergedLineTemplates("{nodes} declared {subjects} dead"),
+    "removed": _MergedLineTemplates("{nodes} removed {subjects} from the cluster"),
+    "left": _MergedLineTemplates("{nodes} learned that {subjects} left"),
+    "forgotten": _MergedLineTemplates("{nodes} forgot {subjects} permanently"),
+    "rejoined": _MergedLineTemplates("{nodes} saw {subjects} rejoin"),
+    "alive": _MergedLineTemplates("{nodes} marked {subjects} as alive again"),
+    "met": _MergedLineTemplates("{nodes} discovered {subjects}", per_subject=False),
+    "suspect.refute": _MergedLineTemplates("{nodes} refuted a suspicion"),
+    "node.start": _MergedLineTemplates("{nodes} started"),
+    "ring": _MergedLineTemplates("{nodes} switched to a ring of {amount} nodes"),
+    "owner.filled": _MergedLineTemplates("{nodes} finished receiving partitions"),
+    "hints.stored": _MergedLineTemplates("{nodes} stored hints for {subjects}"),
+    "hints.delivered": _MergedLineTemplates("{nodes} delivered hints to {subjects}"),
+    "rr.repair": _MergedLineTemplates("{nodes} performed read repair"),
+    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed"),
+    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed"),
+    "follows": _MergedLineTemplates(
+        "{nodes} now follow {subjects}", "{nodes} now follows {subjects}"
+    ),
+    "rooms.opened": _MergedLineTemplates("{nodes} opened rooms"),
+    "rooms.moved": _MergedLineTemplates("{nodes} moved rooms to {subjects}"),
+    "rooms.died": _MergedLineTemplates("{nodes} took over rooms from dead nodes"),
+    "rooms.won": _MergedLineTemplates("{nodes} merged rooms that ran twice", per_subject=False),
+    "rooms.lost": _MergedLineTemplates("{nodes} stopped rooms that ran twice", per_subject=False),
 }
 _OWN_ACTIONS: Final = {
     "fault.begin.kill": "You killed {}",
@@ -224,7 +226,7 @@ def _sentences(
     return tuple(dict.fromkeys((*alone, *texts, *brief)))
 
 
-def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:
+def most_informative_rows(rows: Sequence[EventRow], count: int) -> list[EventRow]:
     """Return the `count` most informative rows in their original order.
 
     Recent faults, changes of membership and errors come first. Newer rows are preferred within each rank.
@@ -233,7 +235,7 @@ def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:
         return []
     since = rows[-1].at - HIGHLIGHT_US
 
-    def rank(index: int) -> tuple[int, int]:
+    def importance_key(index: int) -> tuple[int, int]:
         row = rows[index]
         if row.at < since:
             return 0, index
@@ -244,4 +246,4 @@ def highlights(rows: Sequence[EventRow], count: int) -> list[EventRow]:
         repeats_others = row.kind in ("probe", "confirmed") or row.kind.startswith("link.")
         return 1 if repeats_others else 2, index
 
-    return [rows[index] for index in sorted(sorted(range(len(rows)), key=rank)[-count:])]
+    return [rows[index] for index in sorted(sorted(range(len(rows)), key=importance_key)[-count:])]

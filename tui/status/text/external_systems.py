@@ -81,7 +81,7 @@ def diverged_data(view: ClusterView) -> list[Finding]:
     return [finding for finding in diverged if not (finding.cause and finding.next_step)]
 
 
-def with_advice(view: ClusterView, incident: Incident) -> Incident:
+def with_operator_advice(view: ClusterView, incident: Incident) -> Incident:
     """Return the incident, with advice added if an operator must act. If no replica can replace the
     failed node, the result is marked as needing a restart of that node.
     """
@@ -130,7 +130,7 @@ def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
     clauses: list[str] = []
     if restarted:
         clauses.append(
-            f"{with_verb(restarted, 'is', 'are')} back{_single_node_role(view, restarted)}"
+            f"{with_verb(restarted, 'is', 'are')} back{_role_suffix_if_one_node(view, restarted)}"
         )
     if new_members:
         clauses.append(f"{with_verb(new_members, 'has', 'have')} joined")
@@ -149,7 +149,7 @@ def _joined_while_monitored(view: ClusterView, name: NodeId) -> bool:
     return any(belief is not None and belief.via != "boot" for belief in beliefs)
 
 
-def _single_node_role(view: ClusterView, names: list[NodeId]) -> str:
+def _role_suffix_if_one_node(view: ClusterView, names: list[NodeId]) -> str:
     return role(view, names[0]) if len(names) == 1 else ""
 
 

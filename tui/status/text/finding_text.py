@@ -6,7 +6,7 @@ from collections.abc import Container, Iterator
 from typing import Final
 
 from cluster.values.findings import STILL_SERVING_PREFIX, Finding
-from tui.status.state.legacy_findings import is_legacy, legacy_details, upgrade
+from tui.status.state.legacy_findings import is_legacy, legacy_detail_variants, upgrade
 from tui.view.text_width import text_width
 
 ANSWERED_BRIEF: Final = "Serving; "
@@ -37,10 +37,10 @@ def headline(finding: Finding, age: str = "", *, brief: bool = False) -> str:
 
 def describe(finding: Finding, age: str = "") -> str:
     """Return the impact, the cause and the next step, without a final period."""
-    return _with_detail(headline(finding, age), finding.detail)
+    return _append_detail(headline(finding, age), finding.detail)
 
 
-def describe_within(
+def describe_within_width(
     finding: Finding,
     width: int,
     nodes: Container[str] = (),  # noqa: ARG001
@@ -57,24 +57,24 @@ def describe_within(
     heads = [headline(finding, age_text, brief=brief) for age_text in dict.fromkeys((age, ""))]
     if finding.next_step and not finding.cause:  # The step matters more than the longer impact.
         step_heads = [*heads, headline(finding, brief=True)]
-        for text in (_with_detail(head, finding.detail) for head in step_heads):
+        for text in (_append_detail(head, finding.detail) for head in step_heads):
             if text_width(text) <= width:
                 return text, True
-    for detail in _details(finding):
+    for detail in _detail_variants(finding):
         for head in heads:
-            if text_width(text := _with_detail(head, detail)) <= width:
+            if text_width(text := _append_detail(head, detail)) <= width:
                 return text, detail == finding.detail
     return heads[-1], False
 
 
-def _with_detail(head: str, detail: str) -> str:
+def _append_detail(head: str, detail: str) -> str:
     return f"{head}: {detail}" if detail else head
 
 
-def _details(finding: Finding) -> Iterator[str]:
+def _detail_variants(finding: Finding) -> Iterator[str]:
     """Yield progressively shorter versions of a problem's explanation."""
     if is_legacy(finding):
-        yield from legacy_details(finding)
+        yield from legacy_detail_variants(finding)
         return
     yield finding.detail
     if finding.must_start or not finding.cause:

@@ -32,7 +32,7 @@ def incident_state_label(incident: Incident) -> str:
     return _STAGE_LABELS[begun[-1].name] if begun else "silent"
 
 
-def _state_since(incident: Incident) -> int:
+def _state_start_us(incident: Incident) -> int:
     """Return the time at which an open incident entered its current state."""
     back = incident.stage("back")
     if back.began:
@@ -79,7 +79,7 @@ def what_happened(incident: Incident) -> str:
     return fault.done if fault is not None else "silent"
 
 
-def stage_count(stage: IncidentStage) -> str:
+def format_stage_count(stage: IncidentStage) -> str:
     """Describe a stage's count, such as "3 hints stored", or return an empty string if it has none."""
     if not stage.count or stage.name not in _COUNT_LABELS:
         return ""
@@ -94,7 +94,7 @@ def detection_time_us(incident: Incident) -> int:
     return dead.ended - incident.began if dead.ended and not dead.overtaken else 0
 
 
-def time_to_declare_us(incident: Incident) -> int:
+def time_to_declare_dead_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
     marked it as dead.
 
@@ -111,16 +111,16 @@ def summary(incident: Incident, now: int) -> str:
     if not incident.ended and incident.fault == "partition" and not incident.stage("back").began:
         return f"unreachable for {duration(now - incident.began)}"
     if not incident.ended:
-        return f"{incident_state_label(incident)} for {duration(now - _state_since(incident))}"
+        return f"{incident_state_label(incident)} for {duration(now - _state_start_us(incident))}"
     total = duration(incident.ended - incident.began)
     if incident.false_alarm:
         noticed = incident.stage("suspected").began
         return f"{'false alarm' if noticed else 'undetected'}, over after {total}"
     parts: list[str] = []
-    if declared := time_to_declare_us(incident):
+    if declared := time_to_declare_dead_us(incident):
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
-        parts.append(stage_count(incident.stage("rebuilt")))
+        parts.append(format_stage_count(incident.stage("rebuilt")))
         parts.append(f"removed from the ring after {total}")
     elif incident.interrupted:
         parts.append(f"rejoined and failed again after {total}")

@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.experiments.pairs.harness import QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.harness import QUIET, PairCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 from cluster.messages import Packet, Ping
 from cluster.sim.simulator import Host
@@ -57,7 +57,7 @@ class ProbeLoad(Struct):
         return self.messages * SECOND / COUNTED_US / self.nodes
 
 
-def run_asking_all(run: PairRun) -> PairOutcome:
+def compare_failure_detector_load(run: PairRun) -> PairOutcome:
     """Compare the network load of two failure detectors, in clusters of 8 and 16 nodes. In the
     first, every node pings all others in each period. In the second (SWIM), every node pings only
     one.
@@ -66,10 +66,10 @@ def run_asking_all(run: PairRun) -> PairOutcome:
     few = _measure_load(run, "right", FEW)[1]
     cluster, many = _measure_load(run, "right", MANY)
     swim = [few, many]
-    detected_by = _unplug_last(cluster)
+    detected_by = _count_power_cut_detectors(cluster)
     return PairOutcome(
-        wrong=_load_figures(*mesh),
-        right=_load_figures(*swim),
+        wrong=_load_metrics(*mesh),
+        right=_load_metrics(*swim),
         claims=(
             check(
                 "all-to-all: doubling the cluster doubles the load per node",
@@ -90,28 +90,37 @@ def run_asking_all(run: PairRun) -> PairOutcome:
     )
 
 
-def _growth(few: ProbeLoad, many: ProbeLoad) -> float:
-    return round(many.rate_per_node / few.rate_per_node, 2) if few.messages else 0.0
+def _growth(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
+    return (
+        round(large_cluster.rate_per_node / small_cluster.rate_per_node, 2)
+        if small_cluster.messages
+        else 0.0
+    )
 
 
-def _load_figures(few: ProbeLoad, many: ProbeLoad) -> tuple[Figure, ...]:
+def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[Figure, ...]:
     return (
         Figure(
             f"load per node with {FEW} nodes",
-            round(few.rate_per_node, 1),
+            round(small_cluster.rate_per_node, 1),
             "messages/s",
             code="small-cluster-rate",
         ),
         Figure(
             f"load per node with {MANY} nodes",
-            round(many.rate_per_node, 1),
+            round(large_cluster.rate_per_node, 1),
             "messages/s",
             code="large-cluster-rate",
         ),
-        Figure("growth in load per node", _growth(few, many), "times as many", code="growth"),
+        Figure(
+            "growth in load per node",
+            _growth(small_cluster, large_cluster),
+            "times as many",
+            code="growth",
+        ),
         Figure(
             f"total pings with {MANY} nodes",
-            round(many.pings * SECOND / COUNTED_US),
+            round(large_cluster.pings * SECOND / COUNTED_US),
             "pings/s",
             code="total-pings",
         ),
@@ -124,22 +133,22 @@ def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairClust
     targets = "one random member"
     if variant == "wrong":
         targets = f"all {nodes - 1} other nodes"
-        _ping_all(cluster)
+        _start_all_to_all_pings(cluster)
     cluster.run(CALM_US)
     cluster.note(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
 
-    def receive(_host: Host, packet: Packet) -> None:
+    def count_packet(_host: Host, packet: Packet) -> None:
         load.messages += 1
         load.pings += isinstance(packet.body, Ping)
 
-    cluster.world.packet_watchers.append(receive)
+    cluster.world.packet_watchers.append(count_packet)
     cluster.run(COUNTED_US)
-    cluster.world.packet_watchers.remove(receive)
+    cluster.world.packet_watchers.remove(count_packet)
     cluster.note(f"each node receives {load.rate_per_node:.1f} messages/s")
     return cluster, load
 
 
-def _ping_all(cluster: PairCluster) -> None:
+def _start_all_to_all_pings(cluster: PairCluster) -> None:
     """Make every node ping all other nodes once per probe period."""
     world, names = cluster.world, tuple(cluster.expected)
     ping_number = FIRST_NUMBER
@@ -157,20 +166,20 @@ def _ping_all(cluster: PairCluster) -> None:
         world.after(PERIOD_US * index // len(names), lambda name=name: ping(name))
 
 
-def _unplug_last(cluster: PairCluster) -> int:
+def _count_power_cut_detectors(cluster: PairCluster) -> int:
     """Cut the power of the last node, and return the number of nodes that detect the failure."""
-    beliefs = ObservedBeliefs(cluster.world)
+    beliefs = SuspicionRecorder(cluster.world)
     lost = NodeId(cluster.expected[-1])
     cluster.kill(lost, silent=True)
     cluster.note(f"the host of {lost} loses power")
     others = len(cluster.expected)
     elapsed_us = cluster.wait(
-        lambda: len(beliefs.dead_at(lost)) >= others,
+        lambda: len(beliefs.marked_dead_times(lost)) >= others,
         FOUND_WITHIN_US,
         "all nodes detect the failure",
     )
     cluster.note(f"all {others} other nodes detect the failure within {elapsed_us / SECOND:.1f} s")
-    return len(beliefs.dead_at(lost))
+    return len(beliefs.marked_dead_times(lost))
 
 
 ASKING_ALL: Final = Pair(
@@ -178,5 +187,5 @@ ASKING_ALL: Final = Pair(
     17,
     "Don't make every node ping every other node.",
     "Do ping one random node, and piggyback the gossip.",
-    run_asking_all,
+    compare_failure_detector_load,
 )

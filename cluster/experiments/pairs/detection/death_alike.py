@@ -21,13 +21,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, Config
-from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairOutcome,
     PairRun,
-    Quoted,
+    ReferenceValue,
     Variant,
     check,
     in_seconds,
@@ -64,7 +64,7 @@ UNIFORM_TIMEOUT: Final = replace(
         QUIET.membership, crash_suspicion_us=QUIET.membership.suspicion_min_us, crash_confirmed_us=0
     ),
 )
-ERLANG: Final = Quoted(
+ERLANG: Final = ReferenceValue(
     "Erlang's default for an unresponsive node",
     "45 to 75 s",
     "Erlang's net_ticktime 60 s, net_tickintensity 4; a closed socket is detected immediately",
@@ -80,7 +80,7 @@ class DetectionTime(Struct):
     last_us: int
 
 
-def run_death_alike(run: PairRun) -> PairOutcome:
+def compare_detection_times(run: PairRun) -> PairOutcome:
     """Measure how quickly the cluster detects four kinds of node failure. The first run uses the
     same timeout for every kind. The second run detects crashed processes sooner.
     """
@@ -91,8 +91,8 @@ def run_death_alike(run: PairRun) -> PairOutcome:
     survivors = (NODES - 1, "survivors")
     verdicts = ((NODES - 1) * len(silent), "detections")
     return PairOutcome(
-        wrong=_detection_figures(uniform),
-        right=_detection_figures(adaptive),
+        wrong=_detection_metrics(uniform),
+        right=_detection_metrics(adaptive),
         claims=(
             check(
                 "one timeout: detecting a crash takes the full suspicion period",
@@ -122,7 +122,7 @@ def run_death_alike(run: PairRun) -> PairOutcome:
             check(
                 "pause, partition, power loss: detection takes equally long",
                 (
-                    _spread_us(silent) // MS,
+                    _detection_time_range_us(silent) // MS,
                     "<=",
                     QUIET.membership.gossip_period_us // MS,
                     "ms difference",
@@ -144,13 +144,13 @@ def run_death_alike(run: PairRun) -> PairOutcome:
     )
 
 
-def _spread_us(times: list[DetectionTime]) -> int:
+def _detection_time_range_us(times: list[DetectionTime]) -> int:
     """Return the largest difference in detection time between the given kinds of failure."""
     firsts, lasts = [time.first_us for time in times], [time.last_us for time in times]
     return max(max(firsts) - min(firsts), max(lasts) - min(lasts))
 
 
-def _detection_figures(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
+def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
     return tuple(
         Figure(
             f"time to detect {_FAILURE_LABELS[kind]}",
@@ -169,17 +169,17 @@ def _detect_all(run: PairRun, variant: Variant, config: Config) -> dict[str, Det
     for kind, text in SILENCES.items():
         cluster = PairCluster(run, variant, NODES, config)
         cluster.run(SECOND + phase)
-        beliefs = ObservedBeliefs(cluster.world)
+        beliefs = SuspicionRecorder(cluster.world)
         fault_at = cluster.world.now
         cluster.expected.remove(SILENT)
         _inject_failure(kind, cluster)
         cluster.note(text)
         cluster.wait(
-            lambda b=beliefs: len(b.dead_at(SILENT)) >= NODES - 1,
+            lambda b=beliefs: len(b.marked_dead_times(SILENT)) >= NODES - 1,
             KNOWN_WITHIN_US,
             f"all other nodes mark {SILENT} as dead",
         )
-        detected_at = beliefs.dead_at(SILENT)
+        detected_at = beliefs.marked_dead_times(SILENT)
         time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
         cluster.note(
             f"the first node marks {SILENT} as dead after {in_seconds(time.first_us):g} s, "
@@ -206,5 +206,5 @@ DEATH_ALIKE: Final = Pair(
     3,
     "Don't use one timeout for every kind of failure.",
     "Do use a shorter timeout after a refused connection.",
-    run_death_alike,
+    compare_detection_times,
 )

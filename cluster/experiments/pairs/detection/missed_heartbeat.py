@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.effects import Persist, PutRecord
-from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check, in_seconds
 from cluster.messages import PutRequest
 from cluster.sim.simulator import Host
@@ -58,7 +58,7 @@ class PauseResult(Struct):
     """Total number of replicas before the pause."""
 
 
-def run_missed_heartbeat(run: PairRun) -> PairOutcome:
+def run_node_pause_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment in which a node pauses for two seconds. It compares two failure detectors:
     one uses a plain timeout, and the other first marks the node as suspect.
     """
@@ -67,7 +67,7 @@ def run_missed_heartbeat(run: PairRun) -> PairOutcome:
     others = (NODES - 1, "other nodes")
     return PairOutcome(
         wrong=(
-            *_pause_figures(timeout),
+            *_pause_metrics(timeout),
             Figure(
                 "time until it is first declared dead",
                 in_seconds(timeout.dead_after_us),
@@ -75,7 +75,7 @@ def run_missed_heartbeat(run: PairRun) -> PairOutcome:
                 code="false-death-time",
             ),
         ),
-        right=_pause_figures(suspicion),
+        right=_pause_metrics(suspicion),
         claims=(
             check(
                 "timeout only: the paused node is declared dead",
@@ -111,7 +111,7 @@ def run_missed_heartbeat(run: PairRun) -> PairOutcome:
     )
 
 
-def _pause_figures(result: PauseResult) -> tuple[Figure, ...]:
+def _pause_metrics(result: PauseResult) -> tuple[Figure, ...]:
     return (
         Figure(
             "nodes that declare the paused node dead", result.dead_at, "nodes", code="false-deaths"
@@ -139,24 +139,24 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     copies, moved = sum(map(len, disks.values())), 0
     cluster.note(f"{KEYS:,} keys are stored as {copies:,} replicas")
 
-    def write(host: Host, persist: Persist) -> None:
+    def on_disk_write(host: Host, persist: Persist) -> None:
         nonlocal moved
         for disk_write in persist.writes:
             if isinstance(disk_write, PutRecord) and disk_write.key not in disks[host.name]:
                 disks[host.name].add(disk_write.key)
                 moved += 1
 
-    world.persist_watchers.append(write)
-    beliefs = ObservedBeliefs(world)
-    before = cluster.node(STOPPED).members.own.incarnation
+    world.persist_watchers.append(on_disk_write)
+    beliefs = SuspicionRecorder(world)
+    before = cluster.node(STOPPED).members.own_claim.incarnation
     stopped_at = world.now
     world.pause(STOPPED)
     cluster.note(f"{STOPPED} is paused")
     cluster.run(PAUSE_US)
-    if dead := beliefs.dead_at(STOPPED):
+    if dead := beliefs.marked_dead_times(STOPPED):
         cluster.note(f"{len(dead)} of {NODES - 1} nodes have declared {STOPPED} dead")
     else:
-        suspects = beliefs.suspected_by(STOPPED)
+        suspects = beliefs.count_suspecting_nodes(STOPPED)
         cluster.note(
             f"{suspects} of {NODES - 1} nodes suspect {STOPPED}; no node has declared it dead"
         )
@@ -165,12 +165,12 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     cluster.run(AFTER_US)
     cluster.settle()
     cluster.note(f"all nodes see {STOPPED} as alive; {moved} replicas have moved")
-    dead = beliefs.dead_at(STOPPED)
+    dead = beliefs.marked_dead_times(STOPPED)
     return PauseResult(
-        suspected_by=beliefs.suspected_by(STOPPED),
+        suspected_by=beliefs.count_suspecting_nodes(STOPPED),
         dead_at=len(dead),
         dead_after_us=min(dead) - stopped_at if dead else 0,
-        incarnations=cluster.node(STOPPED).members.own.incarnation - before,
+        incarnations=cluster.node(STOPPED).members.own_claim.incarnation - before,
         ring_changes=beliefs.ring_changes,
         moved=moved,
         copies=copies,
@@ -182,5 +182,5 @@ MISSED_HEARTBEAT: Final = Pair(
     1,
     "Don't declare a node dead after one missed heartbeat.",
     "Do mark it as suspect, and give it time to refute.",
-    run_missed_heartbeat,
+    run_node_pause_experiment,
 )

@@ -17,7 +17,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.config import SECOND
-from cluster.experiments.pairs.harness import NODES, QUIET, ObservedBeliefs, PairCluster
+from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
 from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
 from cluster.facts import Fact, ProbeMissed
 from cluster.messages import Ack, Packet
@@ -50,7 +50,7 @@ class BrokenLinkResult(Struct):
     """Total increase in the incarnation numbers of the two ends."""
 
 
-def run_own_link(run: PairRun) -> PairOutcome:
+def run_broken_link_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment in which the link between two healthy nodes is broken. It compares pinging
     only directly with also pinging through other nodes. The direct case runs both with and without
     a suspicion period.
@@ -62,7 +62,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
     missed = (indirect.missed, "pings missed")
     return PairOutcome(
         wrong=(
-            *_link_figures(direct),
+            *_broken_link_metrics(direct),
             Figure(
                 "suspicions with a refutation period",
                 with_suspicion.suspicions,
@@ -76,7 +76,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
                 code="direct-only-refutations",
             ),
         ),
-        right=_link_figures(indirect),
+        right=_broken_link_metrics(indirect),
         claims=(
             check(
                 "direct probes: a healthy node is declared dead",
@@ -112,7 +112,7 @@ def run_own_link(run: PairRun) -> PairOutcome:
     )
 
 
-def _link_figures(result: BrokenLinkResult) -> tuple[Figure, ...]:
+def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Figure, ...]:
     return (
         Figure(
             "healthy nodes marked as dead, per observer",
@@ -132,7 +132,7 @@ def _link_figures(result: BrokenLinkResult) -> tuple[Figure, ...]:
 def _break_link(cluster: PairCluster) -> BrokenLinkResult:
     result = BrokenLinkResult()
     cluster.run(SECOND)
-    beliefs = ObservedBeliefs(cluster.world)
+    beliefs = SuspicionRecorder(cluster.world)
 
     def on_fact(fact: Fact) -> None:
         match fact.payload:
@@ -141,7 +141,7 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
             case _:
                 pass
 
-    def receive(host: Host, packet: Packet) -> None:
+    def on_packet(host: Host, packet: Packet) -> None:
         body = packet.body
         if not isinstance(body, Ack) or host.name == body.target:
             return
@@ -152,8 +152,8 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
                 result.indirect += 1
 
     cluster.world.watchers.append(on_fact)
-    cluster.world.packet_watchers.append(receive)
-    before = _incarnations(cluster)
+    cluster.world.packet_watchers.append(on_packet)
+    before = _sum_incarnations(cluster)
     first, second = ENDS
     cluster.world.network.cut(first, second)
     membership = cluster.world.config.membership
@@ -164,8 +164,8 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
     cluster.note(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
     cluster.run(LASTING_US)
     result.suspicions = beliefs.accused
-    result.dead_at = sum(len(beliefs.dead_at(end)) for end in ENDS)
-    result.refuted = _incarnations(cluster) - before
+    result.dead_at = sum(len(beliefs.marked_dead_times(end)) for end in ENDS)
+    result.refuted = _sum_incarnations(cluster) - before
     cluster.note(
         f"after {LASTING_US / SECOND:g} s: {result.suspicions} suspicions, "
         f"{result.refuted} refutations, {result.dead_at} false positives"
@@ -173,8 +173,8 @@ def _break_link(cluster: PairCluster) -> BrokenLinkResult:
     return result
 
 
-def _incarnations(cluster: PairCluster) -> int:
-    return sum(cluster.node(end).members.own.incarnation for end in ENDS)
+def _sum_incarnations(cluster: PairCluster) -> int:
+    return sum(cluster.node(end).members.own_claim.incarnation for end in ENDS)
 
 
 OWN_LINK: Final = Pair(
@@ -182,5 +182,5 @@ OWN_LINK: Final = Pair(
     2,
     "Don't rely on direct probes alone.",
     "Do probe indirectly through other nodes.",
-    run_own_link,
+    run_broken_link_experiment,
 )

@@ -44,7 +44,7 @@ from cluster.sim.cluster import NotReachedError
 from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, leaf_of, position
+from cluster.values.versions import Record, merkle_leaf_index, position
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10
@@ -73,16 +73,16 @@ class RepairResult(Struct):
     """Microseconds from the restart until no replica was stale, or 0 if that never happened."""
 
 
-def run_hints_alone(run: PairRun) -> PairOutcome:
+def run_stale_replica_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment in which a node has stale replicas of ten keys. It compares how well they
     are repaired with only hinted handoff, and with anti-entropy.
     """
-    hints = _OldBackupRun(run, "wrong", NO_TREES).result
-    trees = _OldBackupRun(run, "right", QUIET.repair).result
+    hints = _BackupRestoreExperiment(run, "wrong", NO_TREES).result
+    trees = _BackupRestoreExperiment(run, "right", QUIET.repair).result
     return PairOutcome(
-        wrong=_repair_figures(hints),
+        wrong=_repair_metrics(hints),
         right=(
-            *_repair_figures(trees),
+            *_repair_metrics(trees),
             Figure(
                 "keys exchanged to compare leaves", trees.keys_listed, "keys", code="keys-compared"
             ),
@@ -124,7 +124,7 @@ def run_hints_alone(run: PairRun) -> PairOutcome:
     )
 
 
-def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
+def _repair_metrics(result: RepairResult) -> tuple[Figure, ...]:
     return (
         Figure("stale replicas after 20 s", result.stale, f"of {CHANGED}", code="stale-replicas"),
         Figure(
@@ -142,7 +142,7 @@ def _repair_figures(result: RepairResult) -> tuple[Figure, ...]:
     )
 
 
-class _OldBackupRun:
+class _BackupRestoreExperiment:
     """One run of the experiment that restores stale records on a node and measures their repair."""
 
     def __init__(self, run: PairRun, variant: Variant, repair: RepairConfig) -> None:
@@ -169,16 +169,16 @@ class _OldBackupRun:
         world.packet_watchers.append(self._receive)
         restarted_at = world.now
         cluster.settle()
-        pending_hints = sum(node.hints.depth(replica) for node in cluster.running())
+        pending_hints = sum(node.hints.count_for_target(replica) for node in cluster.running())
         cluster.note(
-            f"{replica} restarts: {self._count_stale()} of {CHANGED} keys are stale, {pending_hints} hints are pending"
+            f"{replica} restarts: {self._count_stale_keys()} of {CHANGED} keys are stale, {pending_hints} hints are pending"
         )
         if world.until(
-            lambda: not self._count_stale(), restarted_at + REPAIR_WINDOW_US - world.now
+            lambda: not self._count_stale_keys(), restarted_at + REPAIR_WINDOW_US - world.now
         ):
             result.repaired_us = world.now - restarted_at
         world.run(restarted_at + REPAIR_WINDOW_US)
-        self._measure_result()
+        self._record_repair_result()
 
     def _write(self, keys: list[bytes], value: bytes) -> None:
         """Overwrite each key with `value`. The keys are read first to get their causal context, so
@@ -216,24 +216,24 @@ class _OldBackupRun:
             )
         return record
 
-    def _count_stale(self) -> int:
+    def _count_stale_keys(self) -> int:
         """Return how many keys are still out of date on the node that was restored from a backup."""
         copies = (self._stored_record(key).versions.siblings for key in self._changed)
         return sum([sibling.value for sibling in siblings] != [b"new"] for siblings in copies)
 
-    def _measure_result(self) -> None:
+    def _record_repair_result(self) -> None:
         cluster, result = self._cluster, self.result
-        result.stale = self._count_stale()
+        result.stale = self._count_stale_keys()
         for partition, owners in enumerate(cluster.node("n1").placement.ring.owners):
             first, *others = (cluster.node(owner).trees for owner in owners)
             result.roots += len(others)
             root = first.root(partition)
             result.roots_differ += sum(
-                not tree.ready(partition) or tree.root(partition) != root for tree in others
+                not tree.is_built(partition) or tree.root(partition) != root for tree in others
             )
         leaves = cluster.world.config.repair.tree_leaves
         leaf_sizes = Counter(
-            (partition, leaf_of(position(key), leaves))
+            (partition, merkle_leaf_index(position(key), leaves))
             for partition, key in cluster.world.host(self._replica).disk.record_keys()
         )
         result.largest_leaf = max(leaf_sizes.values())
@@ -248,5 +248,5 @@ HINTS_ALONE: Final = Pair(
     11,
     "Don't rely on hinted handoff alone.",
     "Do compare Merkle trees to find and repair stale replicas.",
-    run_hints_alone,
+    run_stale_replica_experiment,
 )

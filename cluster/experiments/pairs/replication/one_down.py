@@ -62,7 +62,7 @@ class OwnerDownResult(Struct):
     """Number of keys that the owner stores with the correct value at the end."""
 
 
-def run_one_down(run: PairRun) -> PairOutcome:
+def run_replica_down_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment that writes while one replica node is down. It compares requiring all
     replicas to acknowledge a write with using a sloppy quorum.
     """
@@ -70,9 +70,9 @@ def run_one_down(run: PairRun) -> PairOutcome:
     sloppy = _write_without_owner(run, "right", 0)
     writes = (KEYS, "writes")
     return PairOutcome(
-        wrong=_hint_figures(strict),
+        wrong=_hint_metrics(strict),
         right=(
-            *_hint_figures(sloppy),
+            *_hint_metrics(sloppy),
             Figure(
                 "time from restart to the last hint delivery",
                 sloppy.handoff_us // MS,
@@ -110,7 +110,7 @@ def run_one_down(run: PairRun) -> PairOutcome:
     )
 
 
-def _hint_figures(result: OwnerDownResult) -> tuple[Figure, ...]:
+def _hint_metrics(result: OwnerDownResult) -> tuple[Figure, ...]:
     return (
         Figure(
             "writes acknowledged with one replica down",
@@ -139,9 +139,9 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
             case _:
                 pass
 
-    def pending_hints() -> int:
+    def count_pending_hints() -> int:
         """Return how many hinted writes the running nodes still store for the node that was killed."""
-        return sum(node.hints.depth(owner) for node in cluster.running())
+        return sum(node.hints.count_for_target(owner) for node in cluster.running())
 
     world.watchers.append(on_fact)
     cluster.kill(owner)
@@ -159,12 +159,12 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
     acknowledged = sum(answer.written for answer in answers)
     cluster.note(f"{acknowledged} of {KEYS} writes are acknowledged")
     world.run(max(world.now, killed_at + DOWN_US))
-    hints = pending_hints()
+    hints = count_pending_hints()
     cluster.start(owner)
     cluster.note(f"{owner} restarts with {hints} hints pending")
     began = world.now
-    world.until(lambda: pending_hints() == 0, HANDOFF_TIMEOUT_US)
-    handoff_us, remaining = world.now - began, pending_hints()
+    world.until(lambda: count_pending_hints() == 0, HANDOFF_TIMEOUT_US)
+    handoff_us, remaining = world.now - began, count_pending_hints()
     cluster.settle()
     cluster.run(SECOND)
     stored = sum(_stores_value(cluster, owner, key) for key in keys)
@@ -192,5 +192,5 @@ ONE_DOWN: Final = Pair(
     10,
     "Don't reject writes while one replica is down.",
     "Do use a sloppy quorum with hinted handoff.",
-    run_one_down,
+    run_replica_down_experiment,
 )

@@ -56,7 +56,7 @@ def run_wall_clock(run: PairRun) -> PairOutcome:
     dots = _add_all(run, "right", ahead_us=AHEAD_US)
     return PairOutcome(
         wrong=(
-            *_addition_figures(clock),
+            *_set_addition_metrics(clock),
             Figure(
                 "retained from the node with the fast clock",
                 clock.survived_fast,
@@ -70,7 +70,7 @@ def run_wall_clock(run: PairRun) -> PairOutcome:
                 code="synchronized-survivors",
             ),
         ),
-        right=_addition_figures(dots),
+        right=_set_addition_metrics(dots),
         claims=(
             check(
                 "last write wins: acknowledged additions are lost",
@@ -91,14 +91,14 @@ def run_wall_clock(run: PairRun) -> PairOutcome:
     )
 
 
-def _addition_figures(result: AdditionsResult) -> tuple[Figure, ...]:
+def _set_addition_metrics(result: AdditionsResult) -> tuple[Figure, ...]:
     return (
         Figure("acknowledged additions retained", result.survived, "elements", code="survivors"),
         Figure("acknowledged additions", result.acknowledged, "elements", code="acknowledged"),
     )
 
 
-class _Client:
+class _SetAddingClient:
     """A client that adds elements to the set through one node, one request at a time."""
 
     def __init__(self, cluster: PairCluster, node: str, key: bytes, *, reads: bool) -> None:
@@ -121,13 +121,13 @@ class _Client:
         if self._reads_first:
             self._send(GetRequest(self._key), lambda response: self._write_back(element, response))
         else:
-            self._update(element, UpdateRequest(self._key, SetAdd((element,))))
+            self._send_update(element, UpdateRequest(self._key, SetAdd((element,))))
 
     def _write_back(self, element: str, response: Response) -> None:
-        joined = ",".join((*_elements(response), element))
-        self._update(element, UpdateRequest(self._key, LwwSet(joined)))
+        joined = ",".join((*_parse_set_elements(response), element))
+        self._send_update(element, UpdateRequest(self._key, LwwSet(joined)))
 
-    def _update(self, element: str, request: UpdateRequest) -> None:
+    def _send_update(self, element: str, request: UpdateRequest) -> None:
         self._send(request, lambda response: self._on_write_response(element, response))
 
     def _on_write_response(self, element: str, response: Response) -> None:
@@ -141,7 +141,7 @@ class _Client:
         self._cluster.world.ask(self._node, request, on_response)
 
 
-def _elements(response: Response) -> list[str]:
+def _parse_set_elements(response: Response) -> list[str]:
     """Return the elements of the set in a read response. The set can be stored as a CRDT or as a
     plain value.
     """
@@ -160,8 +160,8 @@ def _add_all(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResul
         _set_clock_ahead(cluster, ahead_us)
     by_clock = variant == "wrong"
     cluster.note(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
-    key = _key_on_fast_node(cluster)
-    clients = [_Client(cluster, node, key, reads=by_clock) for node in cluster.expected]
+    key = _key_on_skewed_node(cluster)
+    clients = [_SetAddingClient(cluster, node, key, reads=by_clock) for node in cluster.expected]
     for client in clients:
         client.add_next_element()
     done = lambda: not any(client.waits for client in clients)  # noqa: E731
@@ -173,7 +173,7 @@ def _add_all(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResul
     )
     cluster.run(QUIET_US)
     answers = cluster.load((node, GetRequest(key)) for node in cluster.expected)
-    final_sets = [set(_elements(answer.response)) for answer in answers]
+    final_sets = [set(_parse_set_elements(answer.response)) for answer in answers]
     survivors = [
         element for element in acknowledged if all(element in elements for elements in final_sets)
     ]
@@ -188,13 +188,13 @@ def _add_all(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResul
 def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
     """Set one node's clock ahead, and restart the node so that the change takes effect."""
     cluster.world.kill(FAST)
-    cluster.world.skew(FAST, ahead_us, 0)
+    cluster.world.skew_clock(FAST, ahead_us, 0)
     cluster.world.start(FAST, ("n1",))
     cluster.settle()
     cluster.note(f"{FAST} restarts with its clock {ahead_us / SECOND:g} s ahead")
 
 
-def _key_on_fast_node(cluster: PairCluster) -> bytes:
+def _key_on_skewed_node(cluster: PairCluster) -> bytes:
     """Return a key that is stored on the node whose clock runs ahead. That node then timestamps the
     writes to the key with its own clock.
     """

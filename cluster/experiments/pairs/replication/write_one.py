@@ -55,13 +55,13 @@ class DiskLossResult(Struct):
     slowest_us: int
 
 
-def run_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
+def run_write_one(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     """Compare how many writes a disk failure loses with write quorums of 1 and 2."""
-    w1 = _lose_disk(run, "wrong", 1, keys)
-    w2 = _lose_disk(run, "right", 2, keys)
+    w1 = _lose_disk(run, "wrong", 1, key_count)
+    w2 = _lose_disk(run, "right", 2, key_count)
     return PairOutcome(
-        wrong=_loss_figures(w1),
-        right=_loss_figures(w2),
+        wrong=_disk_loss_metrics(w1),
+        right=_disk_loss_metrics(w2),
         claims=(
             check(
                 "W=1: acknowledged writes are lost",
@@ -81,13 +81,13 @@ def run_write_one(run: PairRun, keys: int = KEYS) -> PairOutcome:
             check(
                 "W=2: after retries, as many writes are acknowledged as with W=1",
                 (w2.acknowledged, "==", w1.acknowledged, "acknowledged"),
-                of=(keys, "keys"),
+                of=(key_count, "keys"),
             ),
         ),
     )
 
 
-def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
+def _disk_loss_metrics(result: DiskLossResult) -> tuple[Figure, ...]:
     return (
         Figure("acknowledged writes lost", result.lost, "keys", code="lost-writes"),
         Figure("acknowledged", result.acknowledged, "keys", code="acknowledged"),
@@ -101,23 +101,23 @@ def _loss_figures(result: DiskLossResult) -> tuple[Figure, ...]:
     )
 
 
-def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, keys: int) -> DiskLossResult:
+def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, key_count: int) -> DiskLossResult:
     cluster = PairCluster(run, variant, NODES)
     world = cluster.world
     rng = Random(f"{run.seed}/write-one")
     isolated = rng.choice(cluster.expected)
     others = [name for name in cluster.expected if name != isolated]
-    owned = islice(cluster.owned_keys(isolated, rng), keys)
+    owned = islice(cluster.owned_keys(isolated, rng), key_count)
     values = {key: b"answer %d" % i for i, key in enumerate(owned)}
 
     world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
     cut_at = world.now
     cluster.note(f"{isolated} is partitioned from all other nodes")
     puts = ((isolated, PutRequest(key, value, w=write_quorum)) for key, value in values.items())
-    first_attempts = dict(zip(values, cluster.load(puts, at_once=keys), strict=True))
+    first_attempts = dict(zip(values, cluster.load(puts, at_once=key_count), strict=True))
     written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
     cluster.note(
-        f"{isolated} receives {keys} writes with W={write_quorum} and acknowledges {len(written)}"
+        f"{isolated} receives {key_count} writes with W={write_quorum} and acknowledges {len(written)}"
     )
     retry_keys = [key for key in values if key not in written]
     if retry_keys:
@@ -126,7 +126,7 @@ def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, keys: int) -> 
             (PutRequest(key, values[key], w=write_quorum) for key in retry_keys),
             strict=False,
         )
-        for key, answer in zip(retry_keys, cluster.load(puts, at_once=keys), strict=True):
+        for key, answer in zip(retry_keys, cluster.load(puts, at_once=key_count), strict=True):
             if answer.written:
                 written[key] = first_attempts[key].took_us + answer.took_us
         cluster.note(
@@ -135,7 +135,7 @@ def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, keys: int) -> 
 
     world.run(max(world.now, cut_at + KILL_AFTER_US))
     world.kill(isolated)
-    world.wipe(isolated)
+    world.wipe_disk(isolated)
     cluster.note(f"{isolated} is killed and its disk is wiped")
     world.network.heal()
     world.start(isolated, (others[0],))

@@ -47,7 +47,7 @@ async def test_beam_nodes_execute_commands() -> None:
         assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
         for words in (("partition", "n1"), ("heal",), ("kill", "n3")):
             await cluster.perform(words)
-        await cluster.wait_for_detection()
+        await cluster.wait_for_failure_detection()
         kill = cluster.result.kill
         assert kill is not None
         assert (kill.known, kill.survivors) == (True, ("n1", "n2"))

@@ -11,7 +11,7 @@ from cluster.values.members import MemberState, NodeId
 from talk.check import check
 from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
-from talk.stage.beam.reader import BeamReader
+from talk.stage.beam.reader import BeamOutputParser
 from talk.stage.claims import SlideClaims, format_measurement
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
@@ -62,7 +62,7 @@ class Told:
     """Output lines of BEAM nodes, and the view that is folded from them."""
 
     def __init__(self) -> None:
-        self.reader = BeamReader()
+        self.reader = BeamOutputParser()
         self.view = ClusterView()
         self.now = 1_000_000
 
@@ -131,9 +131,9 @@ def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
         claims.observe([], ClusterView(), told.now, 1.0)
         return format_measurement(claims.judgements[1])
 
-    claims.observe_beam([], ClusterView(), told.now, starting=True)
+    claims.observe_erlang_facts([], ClusterView(), told.now, starting=True)
     assert stay() == "starting Erlang"
-    claims.observe_beam([], told.view, told.now)
+    claims.observe_erlang_facts([], told.view, told.now)
     assert stay() == "not yet known"
     claims.close(told.view, told.now)
     assert stay() == "12 of 12 rooms"

@@ -21,8 +21,8 @@ from tui.export.files import render_animated_svg
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.sources.polled import open_adapter, read_cluster
-from tui.view.murmur3 import cassandra_position
-from tui.view.ring_ranges import owners_of, range_at, shares
+from tui.view.murmur3 import cassandra_token
+from tui.view.ring_ranges import owners_of, ownership_fractions, range_index_at
 
 UNAVAILABLE = 0x1000
 TIMEOUTS = (0x1100, 0x1200)
@@ -105,7 +105,7 @@ class Drill:
             f"INSERT INTO shop.typed (a, b, c) VALUES ('köln', -42, {uuid})",
             "SELECT token(a, b, c) FROM shop.typed", level=QUORUM,
         )  # fmt: skip
-        assert rows == [(cassandra_position(f"(text)köln,(int)-42,(uuid){uuid}".encode()),)]
+        assert rows == [(cassandra_token(f"(text)köln,(int)-42,(uuid){uuid}".encode()),)]
 
     async def compare_with_nodetool(self, keyspace: str, table: str = "orders") -> None:
         adapter = open_adapter(self.address, lambda _: None)
@@ -115,9 +115,11 @@ class Drill:
             await adapter.close()
         report = await asyncio.to_thread(self.servers.nodetool, 1, "status", keyspace)
         owned = dict(re.findall(r"^[UD]N +(\S+) .* (\d+\.\d)% ", report, re.MULTILINE))
-        assert owned == {name: f"{100 * share:.1f}" for name, share in shares(layout).items()}
+        assert owned == {
+            name: f"{100 * share:.1f}" for name, share in ownership_fractions(layout).items()
+        }
         ours = [
-            {*owners_of(layout, range_at(layout, cassandra_position(k.encode())))} for k in KEYS
+            {*owners_of(layout, range_index_at(layout, cassandra_token(k.encode())))} for k in KEYS
         ]
         program = str(Path(__file__).with_name("Endpoints.java"))
         command = self.servers.tool(1, program, keyspace, table, *KEYS)
@@ -161,7 +163,7 @@ class Drill:
         """Check that QUORUM fails for exactly the keys that the ring predicts."""
         layout = next(r.layout for r in watcher.view.observed.rings if "shop" in r.names)
         for key in KEYS[:20]:
-            owners = {*owners_of(layout, range_at(layout, cassandra_position(key.encode())))}
+            owners = {*owners_of(layout, range_index_at(layout, cassandra_token(key.encode())))}
             try:
                 await self._execute(
                     1, f"SELECT id FROM shop.orders WHERE id = '{key}'", level=QUORUM

@@ -12,11 +12,11 @@ import pytest
 from cluster.values.members import NodeId
 from tui.engines.cassandra.placement import (
     TokenOwner,
-    parse_factors,
+    parse_replication_factors,
     place,
     under_replicated_ranges,
 )
-from tui.view.murmur3 import cassandra_position, token
+from tui.view.murmur3 import cassandra_token, token
 from tui.view.ring_ranges import owners_of
 
 
@@ -42,7 +42,7 @@ def test_tokens_equal_the_drivers() -> None:
     ],
 )
 def test_type_hints_select_the_serialization(typed: str, serialized: bytes) -> None:
-    assert cassandra_position(typed.encode()) == token(serialized)
+    assert cassandra_token(typed.encode()) == token(serialized)
 
 
 def owner(name: str, dc: str, rack: str, *tokens: int) -> TokenOwner:
@@ -70,7 +70,7 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
         ("NetworkTopologyStrategy", {dc: str(random.randint(1, 4)) for dc in "ab"}),
     ):
         expected = getattr(metadata, kind)(options).make_token_replica_map(hosts, sorted(hosts))
-        factors = parse_factors({"class": kind, **options})
+        factors = parse_replication_factors({"class": kind, **options})
         assert factors
         layout = place(owners, factors)
         actual = {end: {*owners_of(layout, index)} for index, end in enumerate(layout.ends)}
@@ -83,5 +83,5 @@ def test_range_of_one_token_is_not_overlooked() -> None:
 
 
 def test_unknown_strategies_have_no_factors() -> None:
-    assert parse_factors({"class": "EverywhereStrategy"}) is None
-    assert parse_factors({"class": "NetworkTopologyStrategy", "dc1": "3/1"}) is None
+    assert parse_replication_factors({"class": "EverywhereStrategy"}) is None
+    assert parse_replication_factors({"class": "NetworkTopologyStrategy", "dc1": "3/1"}) is None

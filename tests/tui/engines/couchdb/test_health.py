@@ -9,7 +9,7 @@ from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, FakeCluster, shar
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting, stages
 from tui.engines.couchdb import copies
 from tui.engines.couchdb.recovery import RECONNECT
-from tui.view.ring_ranges import shares
+from tui.view.ring_ranges import ownership_fractions
 
 FIRST_RANGE = "00000000-1fffffff"
 WHOLE_RING = "00000000-ffffffff"
@@ -24,7 +24,7 @@ async def test_healthy_cluster_is_discovered_from_one_node(
     assert sorted(seen.view.nodes) == [C1, C2, C3, C4]
     (ring,) = seen.view.observed.rings
     assert (ring.names, ring.agreed, ring.layout.quorum) == (("quiz",), True, 2)
-    assert set(shares(ring.layout).values()) == {0.75}
+    assert set(ownership_fractions(ring.layout).values()) == {0.75}
     seen = await inspector.until(lambda s: any(k.messages_per_s > 0 for k in s.view.observed.links))
     assert len(seen.view.observed.links) == 12
 
@@ -128,7 +128,10 @@ async def test_member_without_shards_and_cluster_without_databases(
 ) -> None:
     cluster.put(shard_map("quiz", {WHOLE_RING: [C1, C2, C3]}))
     seen = await inspector.finds("idle-member")
-    assert (seen.finding.nodes, shares(seen.view.observed.rings[0].layout)[C4]) == ((C4,), 0)
+    assert (seen.finding.nodes, ownership_fractions(seen.view.observed.rings[0].layout)[C4]) == (
+        (C4,),
+        0,
+    )
     cluster.put({"_id": "quiz", "_deleted": True})
     assert (await inspector.finds("no-databases")).status.fine
 

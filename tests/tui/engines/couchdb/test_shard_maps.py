@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 
 from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard_map
-from tui.engines.couchdb.copies import COUNT_GRACE_US, CopyState, CopyTracker, Shard
-from tui.engines.couchdb.shard_maps import ShardMap, layout_of, parse_shard_map
+from tui.engines.couchdb.copies import COUNT_GRACE_US, ReplicaState, ReplicaTracker, Shard
+from tui.engines.couchdb.shard_maps import ShardMap, parse_shard_map, to_ring_layout
 from tui.status.state.observed import place_key, range_bounds
-from tui.view.key_hashes import KEY_HASHES, document_id_problem
+from tui.view.key_hashes import KEY_HASHES, document_id_error
 from tui.view.ring_ranges import below, owners_of
 
 
@@ -17,7 +17,7 @@ def parsed(document: Document) -> ShardMap:
 
 
 def test_ring_equals_the_recorded_shards() -> None:
-    layout = layout_of(parsed(RECORDED["shard_map"]).placement)
+    layout = to_ring_layout(parsed(RECORDED["shard_map"]).placement)
     ranges = {
         "{:08x}-{:08x}".format(*range_bounds(layout, index)): [*owners_of(layout, index)]
         for index in range(len(layout.ends))
@@ -27,37 +27,37 @@ def test_ring_equals_the_recorded_shards() -> None:
 
 def test_partly_split_shard_keeps_all_its_copies() -> None:
     halves = {"00000000-3fffffff": [C1], "40000000-7fffffff": [C1], "00000000-7fffffff": [C2, C3]}
-    layout = layout_of(parsed(shard_map("db", halves)).placement)
+    layout = to_ring_layout(parsed(shard_map("db", halves)).placement)
     assert [owners_of(layout, index) for index in range(3)] == [(C1, C2, C3), (C1, C2, C3), ()]
     assert below(layout, (), 1) == (1, 0.5)
 
 
 def test_partitioned_database_hashes_only_the_partition() -> None:
-    plain = layout_of(parsed(RECORDED["shard_map"]).placement)
+    plain = to_ring_layout(parsed(RECORDED["shard_map"]).placement)
     props = {"partitioned": True, "hash": ["couch_partition", "hash", []]}
-    layout = layout_of(parsed(RECORDED["shard_map"] | {"props": props}).placement)
+    layout = to_ring_layout(parsed(RECORDED["shard_map"] | {"props": props}).placement)
     assert place_key(layout, "ada:1:2") == place_key(plain, "ada")
     assert place_key(layout, "_design/a:b") == place_key(plain, "_design/a:b")
     custom = parsed(RECORDED["shard_map"] | {"props": {"hash": ["my", "hash", []]}})
-    assert place_key(layout_of(custom.placement), "ada") is None
+    assert place_key(to_ring_layout(custom.placement), "ada") is None
 
 
 def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
-    tracker, shard = CopyTracker(), Shard("db", ".1", "00000000-ffffffff")
+    tracker, shard = ReplicaTracker(), Shard("db", ".1", "00000000-ffffffff")
 
     def read(step: int, ahead: int, trailing: int) -> list[int]:
-        copies = {C1: CopyState("a", ahead), C2: CopyState("b", trailing)}
+        copies = {C1: ReplicaState("a", ahead), C2: ReplicaState("b", trailing)}
         tracker.record_round({shard: (C1, C2)}, {shard: copies}, step * COUNT_GRACE_US)
         return [lag.documents for lag in tracker.lags]
 
     assert [read(step, 100 * step, 100 * step - 5) for step in (1, 2, 3)] == [[], [], []]
-    assert not tracker.measuring
+    assert not tracker.is_first_result_pending
     assert read(4, 400, 296) == [104]
     assert read(5, 296, 296) == []  # The documents were purged.
 
 
 def test_illegal_document_ids_are_rejected() -> None:
-    plain, partitioned = document_id_problem, KEY_HASHES["crc32-partition"].rejects
+    plain, partitioned = document_id_error, KEY_HASHES["crc32-partition"].rejects
     ids = [
         b"a:b",
         b"_design/a",

@@ -9,7 +9,7 @@ from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.health.checker import LASTS_US, ErlangHealthChecker
 from tui.engines.erlang.readers.stopped_applications import NodeApplications
-from tui.engines.erlang.replies import BeamAnswers, MnesiaTable, UnreachableNodes, mnesia_lock
+from tui.engines.erlang.replies import BeamNodeState, MnesiaTable, UnreachableNodes, mnesia_lock
 
 A, B, C, D = (NodeId(f"{name}@h") for name in "abcd")
 ALL = frozenset((A, B, C, D))
@@ -36,7 +36,7 @@ def node(name, *, disconnected=(), mnesia_nodes=(), **fields):
     `mnesia_nodes` are the nodes where Mnesia runs, and `fields` replace fields of the result.
     """
     schema = ALL if mnesia_nodes else frozenset()
-    answers = BeamAnswers(
+    answers = BeamNodeState(
         ALL - {name, *disconnected}, mnesia_nodes=frozenset(mnesia_nodes), schema=schema
     )
     return answers._replace(**fields)
@@ -179,7 +179,8 @@ SCENARIOS = {
     "only in epmd": (nodes(A, B, C, disconnected=(D,)), ALL_RESPOND, ALL),
     "former peer": (changed(nodes(A, B, C, disconnected=(D,)), A, disconnected=ONLY_D),),
     "node isolated": (
-        nodes(A, B, C, disconnected=(D,)) | {D: BeamAnswers(frozenset(), expected_peers=ALL - {D})},
+        nodes(A, B, C, disconnected=(D,))
+        | {D: BeamNodeState(frozenset(), expected_peers=ALL - {D})},
     ),
     "node stuck": (nodes(A, B, C), UnreachableNodes(hung=ONLY_D)),
     "node full": (nodes(A, B, C), UnreachableNodes(full=ONLY_D)),

@@ -29,8 +29,14 @@ from tui.engines.erlang.dist.handshake import (
 )
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Term, encode_term
 from tui.engines.erlang.rpc import calls as asking
-from tui.engines.erlang.rpc.calls import ALLOWED, ForbiddenError, RemoteCall, call_bytes, is_allowed
-from tui.sources.polled import EngineError, ForeignSource, open_adapter
+from tui.engines.erlang.rpc.calls import (
+    ALLOWED,
+    ForbiddenError,
+    RemoteCall,
+    encode_call,
+    is_call_allowed,
+)
+from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
 
 CHANGING = {
     "halt", "apply", "spawn", "send", "disconnect_node", "connect_node", "set_cookie", "exit", "put",
@@ -47,7 +53,7 @@ def test_allowlist_contains_no_mutating_call() -> None:
     assert not {function for _, function, _ in ALLOWED} & CHANGING
     questions = [q for q in vars(asking).values() if isinstance(q, RemoteCall)]
     assert len(questions) >= 10
-    assert all(is_allowed(question) for question in questions)
+    assert all(is_call_allowed(question) for question in questions)
 
 
 @pytest.mark.parametrize(
@@ -65,9 +71,9 @@ def test_allowlist_contains_no_mutating_call() -> None:
     ],
 )
 def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> None:
-    assert not is_allowed(question)
+    assert not is_call_allowed(question)
     with pytest.raises(ForbiddenError):
-        call_bytes(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
+        encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
 async def test_node_receives_only_allowed_calls() -> None:
@@ -75,7 +81,7 @@ async def test_node_receives_only_allowed_calls() -> None:
         look = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
         assert re.findall(r"[\d.]+", look.rows[NodeId(NAME)].engine) == ["27", "15.0"]
         assert fake.others == []
-        assert all(is_allowed(RemoteCall(*call)) for call in fake.calls)
+        assert all(is_call_allowed(RemoteCall(*call)) for call in fake.calls)
         assert kinds(fake) >= {("mnesia", "system_info", 1), ("global", "whereis_name", 1)}
         assert not fake.flags[0] & PUBLISHED, "hidden"
         assert look.failures == {OTHER: "unreachable"}
@@ -342,7 +348,7 @@ async def test_cookie_is_read_from_the_default_location(
     (tmp_path / ".erlang.cookie").write_text(COOKIE)
     async with Fake(NAME, plain(NAME)).up() as fake:
         monkeypatch.setenv("ERL_EPMD_PORT", str(fake.epmd))
-        source = ForeignSource(f"erlang://{NAME}")
+        source = ExternalClusterSource(f"erlang://{NAME}")
         assert await source.look()
         assert source.failure is None
         await source.close()
@@ -354,4 +360,4 @@ async def test_cookie_is_read_from_the_default_location(
 def test_cookie_file_is_parsed_as_erlang_parses_it(kept: str, meant: str, tmp_path: Path) -> None:
     file = tmp_path / "cookie"
     file.write_bytes(kept.encode())
-    assert erlang_handshake.cookie(str(file)) == meant
+    assert erlang_handshake.load_cookie(str(file)) == meant

@@ -12,9 +12,9 @@ from tests.tui.engines.erlang.beams import ERLANG, beams
 from tests.tui.engines.erlang.connecting import HAS_TLS, free_port, issue, opened, start_node
 from tests.tui.engines.erlang.fake import Fake, plain
 from tests.tui.engines.erlang.polling import NAME, until, watched
-from tui.engines.erlang.dist.identity import POOL_SIZE, caller_names
+from tui.engines.erlang.dist.identity import POOL_SIZE, cycle_caller_identities
 from tui.engines.erlang.dist.port_mappers import registered_nodes
-from tui.engines.erlang.dist.transport import Transport, parse_nodes
+from tui.engines.erlang.dist.transport import Transport, parse_node_ports
 from tui.engines.registry import EngineError, without_secrets
 from tui.sources.polled import open_adapter
 
@@ -31,14 +31,14 @@ needs_erlang = pytest.mark.skipif(not ERLANG, reason="Debian's erlang-base is no
     ],
 )
 def test_address_lists_nodes_with_optional_ports(text, nodes):
-    assert parse_nodes(text) == nodes
+    assert parse_node_ports(text) == nodes
     assert without_secrets(f"erlang://{text}?epmd=1") == f"erlang://{text}"
 
 
 @pytest.mark.parametrize("text", ["a@h:", "a@h:0", "a@h:x", "a@h:70000", "a@[::1", "a@[]:1"])
 def test_invalid_host_or_port_is_rejected(text):
     with pytest.raises(ValueError, match="a@"):
-        parse_nodes(text)
+        parse_node_ports(text)
 
 
 @pytest.mark.parametrize("text", ["a:hunter2@h", "a:hun,ter2@h", "a:hun@ter2@h", "a@h,b:hunter2@h"])
@@ -55,11 +55,13 @@ def test_invalid_option_is_named_in_the_error(option, tmp_path):
 
 def test_port_of_a_listed_node_is_tried_only_on_other_hosts():
     transport = Transport({"a@h1": 9100})
-    assert [transport.likely_port(node) for node in ("a@h2", "b@h1")] == [9100, 0]
+    assert [transport.guess_port(node) for node in ("a@h2", "b@h1")] == [9100, 0]
 
 
 def test_names_come_from_the_same_small_pool_in_every_run():
-    pools = [{i.name for i in islice(caller_names(Random(n), "h"), 100)} for n in range(5)]
+    pools = [
+        {i.name for i in islice(cycle_caller_identities(Random(n), "h"), 100)} for n in range(5)
+    ]
     assert len(pools[0]) == POOL_SIZE
     assert all(pool == pools[0] for pool in pools)
 

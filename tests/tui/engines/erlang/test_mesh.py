@@ -20,7 +20,9 @@ def states(
     mesh: ErlangMesh, at: float, **said: ConnectedNodes
 ) -> dict[str, dict[str, MemberState]]:
     """Return each node's view of its peers at time `at`. Nodes are keyed by their first letter."""
-    rows = mesh.opinions({NodeId(f"{name}@h"): each for name, each in said.items()}, at)
+    rows = mesh.build_membership_views(
+        {NodeId(f"{name}@h"): each for name, each in said.items()}, at
+    )
     for name, row in rows.items():
         assert row[name].state is ALIVE
     return {
@@ -95,10 +97,10 @@ def test_long_unlisted_node_is_forgotten() -> None:
     mesh = ErlangMesh()
     states(mesh, 0, a=listing(B, C), b=listing(A, C))
     assert states(mesh, 1, a=listing(B), b=listing(A))["a"]["c"] is DEAD
-    assert mesh.knows(C)
+    assert mesh.was_seen_recently(C)
     rows = states(mesh, 1 + FORGOTTEN_S, a=listing(B), b=listing(A))
     assert rows == {"a": {"b": ALIVE}, "b": {"a": ALIVE}}
-    assert not mesh.knows(C)
+    assert not mesh.was_seen_recently(C)
 
 
 def test_lost_connection_recorded_by_global_marks_the_peer_as_dead() -> None:

@@ -7,13 +7,19 @@ import pytest
 from cluster.values.snapshot import ProcessRow
 from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.dist.terms import Atom, ErlangRecord, Map, Term
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
-from tui.engines.erlang.replies import as_integer, format_term, sizes, text, versions
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
+from tui.engines.erlang.replies import (
+    as_integer,
+    charlist_to_str,
+    format_term,
+    parse_bytes_by_category,
+    versions,
+)
 from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer
 
 
 def test_node_without_responses_has_no_lines() -> None:
-    assert extras(ErlangAnswers()) == ()
+    assert detail_rows(ErlangAnswers()) == ()
 
 
 @pytest.mark.wording
@@ -40,7 +46,7 @@ def test_each_reported_value_has_a_line() -> None:
         mnesia_nodes=("a@h", "b@h"),
         mnesia_tables=4,
     )
-    assert dict(extras(said)) == {
+    assert dict(detail_rows(said)) == {
         "run queue": "3",
         "processes": "1,204",
         "longest queue": "1,700 at my_server",
@@ -61,7 +67,7 @@ def test_each_reported_value_has_a_line() -> None:
 @pytest.mark.wording
 def test_counted_and_undecodable_values_have_lines() -> None:
     answers = ErlangAnswers(groups=(), groups_total=100_001, unread={"global:registered_names"})
-    assert dict(extras(answers)) == {
+    assert dict(detail_rows(answers)) == {
         "pg groups": "100,001 (too many to list)",
         "not understood": "global:registered_names",
     }
@@ -71,9 +77,9 @@ def test_unexpected_responses_parse_as_empty() -> None:
     mixed: list[Term] = [1, (2,), Map(())]
     answers: list[CallAnswer] = [NO_ANSWER, Atom("undefined"), b"x", 7, [], mixed]
     for odd in answers:
-        assert sizes(odd) == {}
+        assert parse_bytes_by_category(odd) == {}
         assert versions(odd) == {}
-        assert isinstance(text(odd), str)
+        assert isinstance(charlist_to_str(odd), str)
         assert isinstance(as_integer(odd, -1), int)
 
 

@@ -24,10 +24,10 @@ from tests.tui.sources.diagnosis import all_agree, diagnoses, reasons
 from tui.cli.text.status_report import status
 from tui.compat.sources import poll_once
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
-from tui.engines.erlang.rpc.calls import RemoteCall, is_allowed
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
+from tui.engines.erlang.rpc.calls import RemoteCall, is_call_allowed
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignSource, read_cluster
+from tui.sources.polled import ExternalClusterSource, read_cluster
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
@@ -60,7 +60,7 @@ async def linked(nodes: list[Beam]) -> None:
         await node.until("length(nodes())", str(len(nodes) - 1))
 
 
-async def seen(source: ForeignSource, *names: NodeId) -> ClusterView:
+async def seen(source: ExternalClusterSource, *names: NodeId) -> ClusterView:
     """Poll until all these nodes are in the view."""
     view, deadline = ClusterView(), monotonic() + 60
     while not set(names) <= set(view.nodes):
@@ -73,7 +73,7 @@ class Watch:
     """A running source and the view of its facts."""
 
     def __init__(self, address: str) -> None:
-        self.source = ForeignSource(address)
+        self.source = ExternalClusterSource(address)
         self.view = ClusterView()
         self.codes: set[str] = set()
         """The codes of all findings so far."""
@@ -218,7 +218,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             incident = watch.incident(N3)
             assert incident is not None
             assert incident.stage("dead").began
-            late = ForeignSource(some.address(N1, N3))
+            late = ExternalClusterSource(some.address(N1, N3))
             view = await seen(late, N1, N2, N3)
             await late.close()
             assert {n: b.state for n, b in view.nodes[N3].opinions.items()} in (
@@ -237,7 +237,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
 async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
-        source = ForeignSource(some.address(N1, N2, N3))
+        source = ExternalClusterSource(some.address(N1, N2, N3))
         view = await seen(source, N1, N2, N3)
         assert set(view.nodes) == {N1, N2, N3}
         assert all(not node.opinions for node in view.nodes.values()), "they know of nobody"
@@ -252,7 +252,7 @@ async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> N
             await node.until("nodes(hidden)", "[]")
         await linked(nodes)
         before = [await node.evaluate(RESTS) for node in nodes]
-        source = ForeignSource(some.address(N2))
+        source = ExternalClusterSource(some.address(N2))
         for _ in range(3):
             await source.look()
         assert [await node.evaluate(RESTS) for node in nodes] == before
@@ -281,7 +281,7 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
         node = await some.node(N1)
         await node.evaluate(" ".join(TRACES.split()))
         await node.evaluate("global:register_name(leader, self())")
-        source = ForeignSource(some.address(N1))
+        source = ExternalClusterSource(some.address(N1))
         tell = "begin tracer_here ! {tell, self()}, receive {seen, All} -> All end end"
         all_kinds = {("erlang", "nodes", ""), ("global", "whereis_name", "leader")}
         calls: list[tuple[str, str, str]] = []
@@ -298,7 +298,11 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
             if function in ("expr", "is_regular", "select"):
                 continue  # The trace omits programs, file names and match specifications.
             arguments = tuple(map(Atom, given.split(","))) if given else ()
-            assert is_allowed(RemoteCall(module, function, arguments)), (module, function, given)
+            assert is_call_allowed(RemoteCall(module, function, arguments)), (
+                module,
+                function,
+                given,
+            )
 
 
 async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_path: Path) -> None:
@@ -307,14 +311,14 @@ async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_pa
             some.node("s1@localhost", long_name=False),
             some.node("s2@localhost", cookie="another", long_name=False),
         )
-        source = ForeignSource(some.address(short.name, other.name))
+        source = ExternalClusterSource(some.address(short.name, other.name))
         view = await seen(source, NodeId("s1@localhost"))
         assert set(view.nodes) == {NodeId("s1@localhost")}
         assert re.match(r"Erlang/OTP \d\d \(\w+ \d", view.nodes[NodeId("s1@localhost")].profile)
         assert abs(view.nodes[NodeId("s1@localhost")].started_at - now()) < 600_000_000
         assert source.error == "", "one of the two can be read"
         await source.close()
-        wrong = ForeignSource(some.address(other.name))
+        wrong = ExternalClusterSource(some.address(other.name))
         assert await wrong.look() == []
         assert wrong.failure is not None
         assert wrong.failure.kind == "auth"
@@ -369,7 +373,7 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
             f"[supervisor:start_child(kernel_safe_sup, {child}) || N <- lists:seq(1, 99)]"
         )
         children = await one.evaluate("length(supervisor:which_children(kernel_safe_sup))")
-        source = ForeignSource(some.address(N1))
+        source = ExternalClusterSource(some.address(N1))
         view = await seen(source, N1, N2)
         while not view.nodes[N1].applications:  # The supervision trees are read in the background.
             view = fold(view, await source.look())
@@ -383,12 +387,12 @@ async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
             mnesia_tables=1,
         )
         on_second = ErlangAnswers(names=(ProcessCount("leader", 0, 1),), names_total=1)
-        assert set(extras(on_first)) <= set(first.items())
-        assert set(extras(on_second)) <= set(second.items())
+        assert set(detail_rows(on_first)) <= set(first.items())
+        assert set(detail_rows(on_second)) <= set(second.items())
         assert ("Mnesia" in first) == stored
         assert "Mnesia" not in second, "it is asked only where it runs"
         assert int(first["processes"]) > 20
-        ((tables_label, _),) = extras(ErlangAnswers(tables=1))
+        ((tables_label, _),) = detail_rows(ErlangAnswers(tables=1))
         assert first[tables_label].partition(":")[0].isdigit()
         running = {each.name: each.processes for each in view.nodes[N1].applications}
         assert running["stdlib"] == ()

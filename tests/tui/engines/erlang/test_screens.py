@@ -13,7 +13,7 @@ from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
 from tui.dashboard.selection import Selection, after_key
 from tui.draw.frame import Frame
-from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, extras
+from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount, detail_rows
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -25,7 +25,7 @@ from tui.screens.overview import screen as home
 from tui.screens.recovery import screen as recovery
 from tui.screens.sheets.help import paint_help
 from tui.sources.poll_facts import PollDiffer
-from tui.status.details.applications import tree_lines
+from tui.status.details.applications import supervision_tree_lines
 from tui.view.model import ClusterView
 
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
@@ -85,7 +85,7 @@ def row(name: NodeId, *, lost: bool) -> PolledNode:
         engine="Erlang/OTP 25 (erts 13.1.5)",
         started_at=START - 90_000_000,
         resident_bytes=41_000_000,
-        extras=extras(SAID),
+        extras=detail_rows(SAID),
         processes=PROCESSES,
         applications=APPLICATIONS,
     )
@@ -164,7 +164,7 @@ def test_only_the_busiest_of_similar_workers_are_drawn() -> None:
         for n in range(2, 42)
     ]
     named = SupervisedProcess(1, "<0.99.0>", "Quiz.Router", "Quiz.Router", False, -1, 0)
-    first, *drawn, last, rest = tree_lines((top, *players, named))
+    first, *drawn, last, rest = supervision_tree_lines((top, *players, named))
     assert first.process == top
     assert [line.process.queue for line in drawn if line.process is not None] == [9, 9, 9]
     assert last.process == named

@@ -9,7 +9,7 @@ from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, plain
 from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node
 from tui.engines.erlang.dist.terms import Atom, Opaque, Term
-from tui.engines.erlang.node_details import ErlangAnswers, extras
+from tui.engines.erlang.node_details import ErlangAnswers, detail_rows
 from tui.engines.erlang.readers.node import COUNTED_MAX
 from tui.engines.poll import Poll
 
@@ -57,14 +57,14 @@ async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
 
 def shows(poll: Poll, **answers) -> bool:
     """Return whether the node's details include the lines for these fields of `ErlangAnswers`."""
-    expected = set(extras(ErlangAnswers(**answers)))
+    expected = set(detail_rows(ErlangAnswers(**answers)))
     assert expected
     return NodeId(NAME) in poll.rows and expected <= set(poll.rows[NodeId(NAME)].extras)
 
 
 def line_for(poll: Poll, **answers) -> str | None:
     """Return the node's text for the label that these fields of `ErlangAnswers` produce."""
-    ((label, _),) = extras(ErlangAnswers(**answers))
+    ((label, _),) = detail_rows(ErlangAnswers(**answers))
     return dict(poll.rows[NodeId(NAME)].extras).get(label) if NodeId(NAME) in poll.rows else None
 
 

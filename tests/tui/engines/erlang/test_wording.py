@@ -6,7 +6,7 @@ from tests.tui.engines.erlang.failures import FAULTS, poll_with_fault
 from tests.tui.engines.erlang.fake import Fake, plain
 from tests.tui.engines.erlang.polling import NAME, until, watched
 from tests.tui.engines.erlang.scenarios import SCENARIOS, findings_of
-from tui.engines.erlang.dist.handshake import epmd_timeout
+from tui.engines.erlang.dist.handshake import epmd_timeout_error
 from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording
@@ -430,7 +430,7 @@ def test_poll_error(fault):
 
 
 def test_error_for_a_port_mapper_that_does_not_respond():
-    assert epmd_timeout("a@h", 4369).detail == (
+    assert epmd_timeout_error("a@h", 4369).detail == (
         "no port mapper (epmd) responds at h:4369 (timed out), so a@h cannot be located; "
         "if the node runs without epmd (-erl_epmd_port), specify it as a@h:PORT"
     )

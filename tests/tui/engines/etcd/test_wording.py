@@ -20,7 +20,7 @@ from tests.tui.test_explanations import SENTENCES, labels
 from tui.engines.etcd.client import EtcdSession
 from tui.scene import Scene
 from tui.screens.ring import screen as ring
-from tui.screens.sheets.explanation import words_of
+from tui.screens.sheets.explanation import find_glossary_words
 from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording
@@ -52,7 +52,9 @@ def test_invalid_addresses() -> None:
 
 
 def test_hint_for_a_masterless_node() -> None:
-    error = EtcdSession("", "", None)._refusal(Address("h:1"), 404, b'{"error": "no such path"}')
+    error = EtcdSession("", "", None)._error_from_response(
+        Address("h:1"), 404, b'{"error": "no such path"}'
+    )
     assert (
         error.detail
         == "h:1 responded, but not as an etcd member (HTTP 404); for a masterless node, omit etcd://"
@@ -66,7 +68,7 @@ async def test_there_is_no_ring_and_every_label_is_explained() -> None:
     for screen in SCREENS:
         for size in SIZES:
             frame = paint(screen, scene, *size)
-            words = words_of(frame, screen)
+            words = find_glossary_words(frame, screen)
             for x, y, text in labels(frame, scene):
                 known = any(w.y == y and w.x < x + len(text) and x < w.x + w.width for w in words)
                 assert known or SENTENCES.match(text), (screen, text)

@@ -20,11 +20,11 @@ from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import reschedule
 from tui.engines.redis.adapter import SURVEY_INTERVAL_S, RedisAdapter, open_engine
-from tui.engines.redis.client import ALLOWED, login
+from tui.engines.redis.client import ALLOWED, build_connection_options
 from tui.engines.redis.connection import REPLIES_MAX, ReplyParser
 from tui.engines.redis.failures import classify_error
 from tui.fold.fold import fold
-from tui.sources.polled import EngineError, ForeignSource, open_adapter
+from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
 from tui.view.model import ClusterView
 
 CHANGING = {
@@ -138,7 +138,7 @@ async def test_only_allowed_commands_are_sent() -> None:
     async with Scripted(OWN + doubted) as server:
         server.info += "\r\nrole:master\r\nblocked_clients:1\r\ncmdstat_client|pause:calls=1"
         server.info += "\r\nmin_slaves_good_slaves:1"
-        source = ForeignSource(f"redis://user:word@127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://user:word@127.0.0.1:{server.port}")
         for _ in range(3):
             await source.look()
         await source.close()
@@ -221,11 +221,14 @@ async def test_a_password_is_read_from_a_file_or_the_environment(
 ) -> None:
     (tmp_path / "word").write_text("open sesame\n")
     assert (
-        login("", {"password-file": str(tmp_path / "word")}, tls=False)["password"] == "open sesame"
+        build_connection_options("", {"password-file": str(tmp_path / "word")}, tls=False)[
+            "password"
+        ]
+        == "open sesame"
     )
     monkeypatch.setenv("REDISCLI_AUTH", "from the shell")
-    assert login("", {}, tls=False)["password"] == "from the shell"
-    assert login(":given", {}, tls=False)["password"] == "given"
+    assert build_connection_options("", {}, tls=False)["password"] == "from the shell"
+    assert build_connection_options(":given", {}, tls=False)["password"] == "given"
     with pytest.raises(EngineError, match="No such file"):
         open_adapter(f"redis://h:1?password-file={tmp_path}/none", lambda _word: None)
 
@@ -233,7 +236,7 @@ async def test_a_password_is_read_from_a_file_or_the_environment(
 async def test_error_reply_is_stripped_of_control_characters() -> None:
     async with Scripted() as server:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
-        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         assert await source.look() == []
         said = source.error
         await source.close()
@@ -250,7 +253,7 @@ async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> No
     gone = free_port()
     away = f"{B} 127.0.0.1:{gone}@1 slave {A} 0 1795389318793 1 connected\n"
     async with Scripted(OWN + away) as server:
-        source = ForeignSource(f"redis://127.0.0.1:{free_port()},127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{free_port()},127.0.0.1:{server.port}")
         view = fold(ClusterView(), await source.look())
         view = fold(view, await source.look())
         await source.close()
@@ -265,7 +268,7 @@ async def test_forgotten_node_is_no_longer_polled() -> None:
         old = f"{B} 127.0.0.1:{leaver.port}@1 slave {A} 0 1795389318793 1 connected\n"
         leaver.nodes = OWN.replace(A, B)
         stayer.nodes = OWN + old
-        source = ForeignSource(f"redis://127.0.0.1:{stayer.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{stayer.port}")
         await source.look()
         assert "CLUSTER NODES" in leaver.orders
         stayer.nodes, leaver.raw = OWN, b"-LOADING for ever\r\n"
@@ -292,7 +295,7 @@ async def test_replica_is_an_owner_once_its_link_has_been_up_since_it_started() 
         f"{B} 127.0.0.1:{gone}@1 master - 0 1 1 connected 0-16383\n"
     )
     async with Scripted(lines) as server:
-        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         view, name = ClusterView(), NodeId(f"r{server.port}")
 
         async def filling(*said: object) -> int:
@@ -323,7 +326,7 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
         async with Scripted(lines) as server:
             down = REPLICA.format("1", "down", 0)
             server.info = f"{down}\r\nmaster_link_down_since_seconds:{since}"
-            source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+            source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
             view = fold(ClusterView(), await source.look())
             await source.close()
             assert view.nodes[NodeId(f"r{server.port}")].receiving == filling
@@ -350,7 +353,7 @@ async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() 
         replica.lists = {"CLUSTER SHARDS": shards(a=20, b=5_500_000)}
         link = ["direction", "to", "node", B, "events", "rw", "send-buffer-allocated", 70_000]
         master.lists["CLUSTER LINKS"] = [link, [*link[:5], "r", "send-buffer-allocated", 48]]
-        source = ForeignSource(f"redis://127.0.0.1:{master.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{master.port}")
         view, deadline = ClusterView(), monotonic() + 30
         lag, successor = "", ""
         while lag != "3.5 MB" or "3.5 MB" not in successor:
@@ -374,7 +377,7 @@ async def test_unsupported_command_is_sent_once_per_connection(
         f"{B} 127.0.0.1:{free_port()}@1 master - 0 1 1 connected 0-16383\n"
     )
     async with Scripted(lines) as server:
-        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         view = fold(ClusterView(), await source.look())
         for _ in range(5):
             await source.look()
@@ -388,7 +391,7 @@ async def test_unsupported_command_is_sent_once_per_connection(
 
 async def test_replication_offsets_are_polled_less_often() -> None:
     async with Scripted(OWN) as server:
-        source = ForeignSource(f"redis://127.0.0.1:{server.port}")
+        source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         began = monotonic()
         for _ in range(60):
             await source.look()

@@ -21,7 +21,7 @@ from tests.tui.engines.watcher import now, watching
 from tui.cli.text.status_report import status
 from tui.compat.sources import poll_once
 from tui.recording.reader import Recording
-from tui.sources.polled import EngineError, ForeignSource, open_adapter
+from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
@@ -282,7 +282,7 @@ async def test_password_is_required_and_never_echoed(servers: Servers) -> None:
     error = await first_error(f"redis://:guessed@127.0.0.1:{port}")
     assert (error.kind, error.subcode) == ("auth", "wrong-password")
     assert "guessed" not in error.detail
-    source = ForeignSource(f"redis://:open%2Dsesame@127.0.0.1:{port}")
+    source = ExternalClusterSource(f"redis://:open%2Dsesame@127.0.0.1:{port}")
     assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
     await source.close()
 
@@ -314,7 +314,7 @@ async def test_tls_certificate_is_verified(servers: Servers, tmp_path: Path) -> 
         f"tls-ca-cert-file {certificate}",
     )
     port = servers.begin(*files, "tls-auth-clients no", tls=True)
-    source = ForeignSource(f"rediss://127.0.0.1:{port}?ssl_ca_certs={certificate}")
+    source = ExternalClusterSource(f"rediss://127.0.0.1:{port}?ssl_ca_certs={certificate}")
     assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
     await source.close()
     assert (await first_error(f"rediss://127.0.0.1:{port}")).subcode == "certificate"

@@ -12,7 +12,7 @@ from tui.engines.redis.replies import (
     ReplicationOffset,
     bus_queue_rows,
     parse_cluster_nodes,
-    parse_link_queues,
+    parse_send_buffer_sizes,
     parse_shard_offsets,
     replication_lag,
     replication_rows,
@@ -75,7 +75,7 @@ def test_a_link_counts_when_it_has_something_to_send() -> None:
     """Valkey 8 reports 48 used bytes for an empty send buffer, so the `events` field decides."""
     idle = ["node", A, "events", "r", "send-buffer-allocated", 48, "send-buffer-used", 48]
     busy = ["node", B, "events", "rw", "send-buffer-allocated", 2_048, "send-buffer-used", 99]
-    assert parse_link_queues([idle, busy, busy]) == {B: 4_096}
+    assert parse_send_buffer_sizes([idle, busy, busy]) == {B: 4_096}
     assert bus_queue_rows({}, NAMES) == []
 
 
@@ -141,4 +141,4 @@ NONSENSE = st.recursive(
 @given(NONSENSE)
 def test_malformed_replies_are_ignored(answer: object) -> None:
     assert all(standing.offset >= 0 for standing in parse_shard_offsets(answer).values())
-    assert all(size > 0 for size in parse_link_queues(answer).values())
+    assert all(size > 0 for size in parse_send_buffer_sizes(answer).values())

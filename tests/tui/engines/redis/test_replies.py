@@ -10,8 +10,8 @@ from cluster.values.members import MemberState, NodeId
 from tui.engines.redis.replies import (
     PARTITIONS,
     SLOTS,
+    NodeNameAssigner,
     NodesLine,
-    RedisNames,
     build_ring_table,
     calls,
     number,
@@ -94,8 +94,8 @@ WORDS = st.one_of(
 @given(st.lists(st.lists(WORDS, min_size=6, max_size=14), max_size=6))
 def test_malformed_node_lines_still_produce_a_table(rows: list[list[str]]) -> None:
     known = parse_cluster_nodes("\n".join(" ".join(row) for row in rows))
-    names = RedisNames()
-    names.assign(known)
+    names = NodeNameAssigner()
+    names.assign_names(known)
     table = build_ring_table(known, names.by_id)
     assert len(table.owners) == PARTITIONS
     assert len(set(names.by_id.values())) == len(names.by_id), "no two share a name"
@@ -131,8 +131,8 @@ def line(id_: str, host: str, port: int, *slots: tuple[int, int], master: str = 
 
 
 def named(*known: NodesLine) -> dict[str, NodeId]:
-    names = RedisNames()
-    names.assign(known)
+    names = NodeNameAssigner()
+    names.assign_names(known)
     return names.by_id
 
 
@@ -153,9 +153,9 @@ def test_nodes_that_share_hosts_are_named_by_host_and_port() -> None:
 
 
 def test_names_are_stable_and_unique() -> None:
-    names = RedisNames()
-    names.assign([line(A, "h", 1), line(B, "h", 2)])
-    names.assign([line(A, "h", 9), line(C, "h", 1), line(D, "", 0)])
+    names = NodeNameAssigner()
+    names.assign_names([line(A, "h", 1), line(B, "h", 2)])
+    names.assign_names([line(A, "h", 9), line(C, "h", 1), line(D, "", 0)])
     assert names.by_id == {A: "r1", B: "r2", C: "h-1", D: D[:8]}
 
 

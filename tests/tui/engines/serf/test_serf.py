@@ -23,7 +23,7 @@ from tui.engines.serf.replies import decode_strings, parse_log_fact
 from tui.fold.fold import fold
 from tui.sources.polled import (
     EngineError,
-    ForeignSource,
+    ExternalClusterSource,
     is_external_address,
     open_adapter,
     without_secrets,
@@ -74,7 +74,7 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
     gossip, rpc = free_ports(3), free_ports(3)
     agents: list[Process] = []
     facts: list[object] = []
-    source = ForeignSource("serf://" + ",".join(f"127.0.0.1:{port}" for port in rpc))
+    source = ExternalClusterSource("serf://" + ",".join(f"127.0.0.1:{port}" for port in rpc))
     try:
         for place in range(3):
             # The first agent might not be listening yet, so the other agents retry their join.

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from cluster.analysis.availability import Outage, OutcomeCounts
 from cluster.analysis.masters import MasterSpan
-from cluster.analysis.measures import KeyMoves, Measures
+from cluster.analysis.measures import KeyMoves, RunMetrics
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.experiments.compare.results import (
     ARCHITECTURES,
@@ -19,25 +19,25 @@ from cluster.experiments.compare.results import (
     ArchitectureResult,
     Comparison,
     RegisterVerdict,
-    ScheduleMark,
+    ScheduleEvent,
 )
 from cluster.values.members import NodeId
 from tests.tui.picture import assert_golden_body, assert_known_roles
 from tests.tui.story import QUIET, scene_at
 from tui.dashboard import compare_player
 from tui.dashboard.compare_player import (
-    ComparePlayer,
+    CompareController,
     mark_ended,
     mark_started,
     next_seed,
-    select_adjacent,
-    with_rows,
+    select_adjacent_schedule,
+    with_comparison,
 )
 from tui.glyphs import ascii_only
 from tui.scene import CompareState, Scene
-from tui.screens.chrome.footer import footer
+from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.chrome.layout import body_box
-from tui.screens.compare.screen import figures_of, paint, picture
+from tui.screens.compare.screen import paint, render_comparison, result_cells
 
 LASTING = 18 * SECOND
 HURT = (3_300 * MS, 12 * SECOND)
@@ -58,7 +58,7 @@ def row(name: ArchitectureName) -> ArchitectureResult:
     ok = sum(bucket.ok for bucket in buckets)
     total = OutcomeCounts(0, ok, 20 * len(buckets) - ok)
     lossy = name == "failover"
-    measures = Measures(
+    measures = RunMetrics(
         began=0,
         until=LASTING,
         total=total,
@@ -95,8 +95,8 @@ def comparison(rows: int = 5) -> Comparison:
         lasting_us=LASTING,
         rate_per_s=80.0,
         marks=(
-            ScheduleMark(HURT[0], "n1 n2 | n3 n4 n5", harm=True),
-            ScheduleMark(HURT[1], "one network again", harm=False),
+            ScheduleEvent(HURT[0], "n1 n2 | n3 n4 n5", harm=True),
+            ScheduleEvent(HURT[1], "one network again", harm=False),
         ),
         hurt_us=HURT,
         rows=tuple(row(name) for name in ARCHITECTURES[:rows]),
@@ -107,8 +107,8 @@ def scene_of(compare: CompareState) -> Scene:
     return scene_at(QUIET, compare=compare)
 
 
-WHOLE = with_rows(CompareState(), comparison())
-HALF = with_rows(mark_started(CompareState()), comparison(2))
+WHOLE = with_comparison(CompareState(), comparison())
+HALF = with_comparison(mark_started(CompareState()), comparison(2))
 SIZES = [(120, 36), (80, 24)]
 
 
@@ -171,7 +171,7 @@ def test_every_schedule_is_clickable_and_no_text_is_cut(
 @pytest.mark.parametrize("width", [54, 118])
 def test_an_exported_comparison_contains_the_whole_verdict(width: int) -> None:
     long = replace(row("failover"), verdict=" ".join(f"word{n}" for n in range(40)))
-    frame = picture(replace(comparison(), rows=(long,)), scene_of(WHOLE), width)
+    frame = render_comparison(replace(comparison(), rows=(long,)), scene_of(WHOLE), width)
     assert set(long.verdict.split()) <= set(" ".join(frame.lines()).split())
 
 
@@ -183,10 +183,10 @@ def test_no_size_raises() -> None:
 
 
 def test_violations_are_highlighted() -> None:
-    roles = [role for _, role in figures_of(row("failover"))]
+    roles = [role for _, role in result_cells(row("failover"))]
     assert roles[2] == "bad"
     assert roles[4] == "bad"
-    assert "bad" not in [role for _, role in figures_of(row("masterless"))]
+    assert "bad" not in [role for _, role in result_cells(row("masterless"))]
 
 
 # --- selecting and running a comparison ---------------------------------------------------------
@@ -194,9 +194,9 @@ def test_violations_are_highlighted() -> None:
 
 def test_arrow_keys_cycle_through_all_schedules() -> None:
     compare = CompareState()
-    seen = [compare := select_adjacent(compare, 1) for _ in SCHEDULES]
+    seen = [compare := select_adjacent_schedule(compare, 1) for _ in SCHEDULES]
     assert {each.chosen for each in seen} == set(SCHEDULES)
-    assert select_adjacent(select_adjacent(compare, 1), -1) == compare
+    assert select_adjacent_schedule(select_adjacent_schedule(compare, 1), -1) == compare
 
 
 def test_rerun_uses_the_next_seed() -> None:
@@ -206,7 +206,7 @@ def test_rerun_uses_the_next_seed() -> None:
 
 
 def test_results_are_kept_while_another_schedule_runs() -> None:
-    compare = mark_started(select_adjacent(WHOLE, 1))
+    compare = mark_started(select_adjacent_schedule(WHOLE, 1))
     assert compare.playing == "grow-5-to-6"
     assert compare.found.keys() == {"split-2-3"}
     assert compare.rows_done == 0
@@ -214,10 +214,10 @@ def test_results_are_kept_while_another_schedule_runs() -> None:
 
 def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
     scene = scene_of(WHOLE)
-    said = "".join(text for text, _, _ in footer(scene, "compare", 120))
+    said = "".join(text for text, _, _ in build_footer_parts(scene, "compare", 120))
     assert "kill" not in said
     assert "enter run" in said
-    assert "enter run" not in "".join(text for text, _, _ in footer(scene, "home", 120))
+    assert "enter run" not in "".join(text for text, _, _ in build_footer_parts(scene, "home", 120))
 
 
 @pytest.mark.slow
@@ -227,7 +227,7 @@ async def test_worker_process_reports_a_comparison_row_by_row() -> None:
     assert [len(each.rows) for each in told] == [0, 1, 2, 3, 4, 5]
     assert whole == told[-1]
     assert [each.architecture for each in whole.rows] == list(ARCHITECTURES)
-    assert all(each.measures.total.tried > 0 for each in whole.rows)
+    assert all(each.measures.total.attempted_count > 0 for each in whole.rows)
 
 
 async def test_cancelling_leaves_no_child_process() -> None:
@@ -238,7 +238,7 @@ async def test_cancelling_leaves_no_child_process() -> None:
         if player.state.rows_done:
             one_is_there.set()
 
-    player = ComparePlayer(changed, said.append)
+    player = CompareController(changed, said.append)
     before = children()
     player.press("run")
     assert player.state.playing == "split-2-3"

@@ -49,7 +49,7 @@ def test_forecast_matches_simulated_gossip(nodes: int, within: float) -> None:
     runs = [played(nodes, rng) for _ in range(200)]
     spread = gossip_forecast(nodes, nodes - 1, GOSSIP)
     assert spread is not None
-    for us, k in ((spread.half_us, (nodes + 1) // 2 - 1), (spread.all_us, nodes - 1)):
+    for us, k in ((spread.time_to_half_us, (nodes + 1) // 2 - 1), (spread.all_us, nodes - 1)):
         mean = sum(run[k] for run in runs) / len(runs)
         assert abs(us - mean) <= within * mean
 
@@ -87,8 +87,8 @@ def test_observed_times_are_shown_beside_predicted_times() -> None:
     found = spread_comparison(scene)
     assert found is not None
     assert found.observed_us == (0, 62 * MS, 84 * MS)
-    assert found.half_us == 62 * MS
-    assert not found.all_know
+    assert found.time_to_half_us == 62 * MS
+    assert not found.has_reached_all_nodes
     shown = said(scene)
     assert "reached 3 of 4" in shown
     assert "44 ms  122 ms" in shown

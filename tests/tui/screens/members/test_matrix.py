@@ -29,7 +29,7 @@ from tui.glyphs import ascii_only
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_change
 from tui.screens.members.screen import paint
-from tui.view.format import short_names
+from tui.view.format import abbreviate_names
 from tui.view.model import ClusterView
 
 SIZES = [(120, 36), (80, 24)]
@@ -88,14 +88,19 @@ def test_join_is_labelled_with_the_joining_nodes() -> None:
 
 def test_long_names_are_shortened_to_their_distinct_part() -> None:
     hosted = ["n1@127.0.0.1", "n2@127.0.0.1"]
-    assert short_names(hosted, 4) == dict(zip(hosted, ("n1", "n2"), strict=True))
+    assert abbreviate_names(hosted, 4) == dict(zip(hosted, ("n1", "n2"), strict=True))
     replicas = ["app@10.0.0.1", "app@10.0.0.2"]
-    assert short_names(replicas, 8) == dict(zip(replicas, ("10.0.0.1", "10.0.0.2"), strict=True))
+    assert abbreviate_names(replicas, 8) == dict(
+        zip(replicas, ("10.0.0.1", "10.0.0.2"), strict=True)
+    )
     ports = ["127.0.0.1:7001", "127.0.0.1:7002"]
-    assert short_names(ports, 4) == dict(zip(ports, ("7001", "7002"), strict=True))
-    assert short_names(["n1", "n2"], 4) == {"n1": "n1", "n2": "n2"}
-    assert short_names(["alpha-1@h", "alpha-2@h"], 3) == {"alpha-1@h": "a…1", "alpha-2@h": "a…2"}
-    assert short_names(["alpha-1x", "aorta-1x"], 2) == {}
+    assert abbreviate_names(ports, 4) == dict(zip(ports, ("7001", "7002"), strict=True))
+    assert abbreviate_names(["n1", "n2"], 4) == {"n1": "n1", "n2": "n2"}
+    assert abbreviate_names(["alpha-1@h", "alpha-2@h"], 3) == {
+        "alpha-1@h": "a…1",
+        "alpha-2@h": "a…2",
+    }
+    assert abbreviate_names(["alpha-1x", "aorta-1x"], 2) == {}
 
 
 def matrix_rows(scene: Scene) -> dict[str, str]:
@@ -140,7 +145,7 @@ def test_gossip_tree_indents_each_node_under_its_source() -> None:
     frame = paint(scene_at(DEAD), 120, 36)
     columns = {
         hit.target.node: hit.x
-        for hit in frame.jumps()
+        for hit in frame.link_regions()
         if isinstance(hit.target, Jump) and hit.y > 2 and hit.target.screen == "node"
     }
     assert columns[NodeId("n2")] < columns[NodeId("n3")] < columns[NodeId("n5")]

@@ -32,8 +32,8 @@ from tui.scene import Scene
 from tui.screens.messages import screen as flow
 from tui.screens.messages.screen import describe_cause
 from tui.screens.messages.true_scale import lay_out_story, untraced
-from tui.status.stories.story import STEPS_MAX, Story, StoryStep
-from tui.status.stories.story_selection import StorySelection, displayed_story, select_adjacent_step
+from tui.status.stories.story import STEPS_MAX, Story, TraceStep
+from tui.status.stories.story_selection import TraceSelection, displayed_trace, select_adjacent_step
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import joined
 from tui.view.model import ClusterView
@@ -87,10 +87,12 @@ def test_participants_have_lanes_and_other_nodes_are_collapsed() -> None:
     held = scene.story_selection.story
     assert held is not None
     shown = text(paint(scene, 120, 36))
-    quiet = [name for name in scene.view.nodes if name not in held.lanes]
+    quiet = [name for name in scene.view.nodes if name not in held.participants]
     assert f"{' '.join(quiet)} took no part" in shown
     picture = lay_out_story(scene, held, (0, 3), (120, 25))
-    assert list(picture.rows) == sorted(held.lanes, key=lambda n: list(scene.view.nodes).index(n))
+    assert list(picture.rows) == sorted(
+        held.participants, key=lambda n: list(scene.view.nodes).index(n)
+    )
 
 
 @pytest.mark.wording
@@ -107,7 +109,7 @@ def test_selected_step_dims_unrelated_steps() -> None:
     arrow = next(a for a in held.arrows if a.lost)
 
     def faint(step: object) -> int:
-        frame = paint(replace(scene, story_selection=StorySelection(held, step)), 120, 36)  # type: ignore[arg-type]
+        frame = paint(replace(scene, story_selection=TraceSelection(held, step)), 120, 36)  # type: ignore[arg-type]
         return sum(ink_at(ink).fg == "faint" for row in frame.inks[4:26] for ink in row)
 
     assert faint(arrow.sent) > faint(None)
@@ -125,7 +127,7 @@ def test_selected_step_shows_its_cause_and_effect() -> None:
 @pytest.mark.wording
 def test_belief_from_an_untraced_message_names_its_source() -> None:
     scene = death()
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
     trace = scene.view.trace
     kept = [fact for chunk in trace.chunks for fact in chunk.facts()] + list(trace.tail)
@@ -133,7 +135,7 @@ def test_belief_from_an_untraced_message_names_its_source() -> None:
     for fact in kept:
         if isinstance(fact.payload, MemberChanged) and fact.payload.reporter not in (fact.node, ""):
             told += 1
-            said = describe_cause(story, StoryStep(fact, ()))
+            said = describe_cause(story, TraceStep(fact, ()))
             assert said == f"reported by {fact.payload.reporter} in a message that was not traced"
     assert told
 
@@ -152,7 +154,7 @@ def test_more_lanes_than_rows_are_folded_and_counted() -> None:
     story_ = select_adjacent_step(seen, now, scene.story_selection, +1).story
     assert isinstance(story_, Story)
     picture = lay_out_story(scene, story_, (0, 3), (80, 4))
-    assert len(picture.rows) + len(picture.folded) == len(story_.lanes)
+    assert len(picture.rows) + len(picture.folded) == len(story_.participants)
     assert picture.folded
 
 
@@ -201,7 +203,7 @@ def test_clicking_a_lane_selects_its_node() -> None:
 
 def test_untraced_gossip_is_drawn_from_its_source() -> None:
     scene = scene_at(DEAD)
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
     ways = untraced(story)
     told = {
@@ -219,14 +221,14 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     bare = replace(story, steps=tuple(s for s in story.steps if not is_told(s)))
     expired = replace(scene, view=replace(scene.view, trace=Trace()))
     frames = [
-        paint(replace(expired, story_selection=StorySelection(each)), 120, 36)
+        paint(replace(expired, story_selection=TraceSelection(each)), 120, 36)
         for each in (story, bare)
     ]
     with_dots, without = (sum(drawn_row(frame, y) for y in range(36)) for frame in frames)
     assert with_dots > without
 
 
-def is_told(step: StoryStep) -> bool:
+def is_told(step: TraceStep) -> bool:
     """Return whether a step is a belief that a node learned from another node."""
     news = step.fact.payload
     return isinstance(news, MemberChanged) and news.reporter not in ("", step.fact.node)
@@ -250,8 +252,8 @@ def test_replica_without_traced_messages_is_still_drawn() -> None:
     ]
     thin = fold(ClusterView(), kept)
     story = operations(TraceIndex(thin.trace), now)[0]
-    assert [name for _, name in story.unseen_copies] == [copy]
-    scene = Scene(thin, now, can_inject_faults=True, story_selection=StorySelection(story))
+    assert [name for _, name in story.untraced_replicas] == [copy]
+    scene = Scene(thin, now, can_inject_faults=True, story_selection=TraceSelection(story))
     shown = text(paint(scene, 120, 36))
     assert f"{joined(end.payload.replicas)} stored it" in shown
     quiet = shown.split(" took no part")[0].splitlines()[-1]

@@ -28,24 +28,24 @@ from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages.screen import paint
-from tui.screens.messages.sequence_diagram import _paint_roles, choose_lanes
+from tui.screens.messages.sequence_diagram import _paint_node_roles, choose_lanes
 from tui.screens.messages.sequence_panel import paint_messages_panel
 from tui.screens.panels.followed import followed_key, shown_arrows
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import live_observers, sides
-from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_of
-from tui.status.stories.story_playback import NO_STORIES, ROW_US, KeptStories, refresh_stories
-from tui.status.stories.story_selection import ROW_TARGET, StorySelection, displayed_story
-from tui.status.stories.story_text import summarize_story
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, sequence_diagram_of
+from tui.status.stories.story_playback import NO_STORIES, ROW_US, SavedTraces, refresh_saved_traces
+from tui.status.stories.story_selection import ROW_TARGET, TraceSelection, displayed_trace
+from tui.status.stories.story_text import summarize_trace
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
 from tui.view.trace import Trace
 
 
 def diagram_of(scene: Scene) -> SequenceDiagram:
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
-    return sequence_of(story, scene.view)
+    return sequence_diagram_of(story, scene.view)
 
 
 def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
@@ -57,8 +57,8 @@ def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
 def playing(scene: Scene, rows: int) -> Scene:
     """Return the scene after the playback of its pinned trace has shown `rows` rows."""
     since = scene.now - (rows - 1) * ROW_US
-    kept = KeptStories(scene.now, playing=scene.story_selection.story, playing_since=since)
-    return replace(scene, story_selection=StorySelection(kept=kept))
+    kept = SavedTraces(scene.now, playing=scene.story_selection.story, playing_since=since)
+    return replace(scene, story_selection=TraceSelection(kept=kept))
 
 
 def last_write(world: World) -> Scene:
@@ -66,7 +66,7 @@ def last_write(world: World) -> Scene:
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     story = operations(TraceIndex(view.trace), world.now)[0]
-    return Scene(view, world.now, story_selection=StorySelection(story))
+    return Scene(view, world.now, story_selection=TraceSelection(story))
 
 
 @cache
@@ -121,7 +121,7 @@ def test_forwarded_write_with_an_untraced_start_has_no_client() -> None:
             and not (isinstance(fact.payload, MessageReceived) and fact.payload.sender == without)
         ]
         view = fold(ClusterView(), facts)
-        rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+        rows = sequence_diagram_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
         return {row.source for row in rows}
 
     assert CLIENT in lanes(without=None)
@@ -156,7 +156,7 @@ def test_large_cluster_has_lifelines_only_for_the_participants() -> None:
     scene = large_cluster()
     assert scene.story_selection.story is not None
     lanes = choose_lanes(scene, diagram_of(scene), 200)
-    assert {lane.name for lane in lanes} == {CLIENT, *scene.story_selection.story.lanes}
+    assert {lane.name for lane in lanes} == {CLIENT, *scene.story_selection.story.participants}
     assert len(lanes) <= 5
 
 
@@ -235,18 +235,18 @@ def test_a_read_of_a_missing_key_from_every_replica_is_not_a_sloppy_quorum() -> 
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
     story = operations(TraceIndex(view.trace), world.now)[0]
-    (decision,) = (row for row in sequence_of(story, view).rows if row.shape == "decision")
+    (decision,) = (row for row in sequence_diagram_of(story, view).rows if row.shape == "decision")
     assert isinstance(result := decision.fact.payload, OperationFinished)
     assert (len(result.replicas), result.primaries, decision.role) == (5, 3, "good")
 
 
 def test_verdict_bar_shows_a_story_only_in_the_state_in_which_it_happened() -> None:
     for scene, current in ((put(0), False), (death(), True)):
-        story = displayed_story(scene.view, scene.now, scene.story_selection)
+        story = displayed_trace(scene.view, scene.now, scene.story_selection)
         assert story is not None
         bar = paint(scene, 200, 55).lines()[1]
-        assert (summarize_story(story).text in bar) == current
-        assert (brief_verdict(scene.view, scene.now, 180).within(180) in bar) != current
+        assert (summarize_trace(story).text in bar) == current
+        assert (brief_verdict(scene.view, scene.now, 180).text_for_width(180) in bar) != current
 
 
 @pytest.mark.wording
@@ -257,7 +257,7 @@ def test_replies_for_a_missing_key_are_not_labelled_as_values() -> None:
     world.call("n1", GetRequest(b"missing"))
     world.run(1)
     view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
-    rows = sequence_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
+    rows = sequence_diagram_of(operations(TraceIndex(view.trace), world.now)[-1], view).rows
     replies = {row.labels[0] for row in rows if row.shape == "reply" and row.target != CLIENT}
     assert replies == {"key absent"}
 
@@ -278,7 +278,7 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     view = fold(ClusterView(), sorted(facts, key=lambda fact: fact.at))
     nodes = {name: replace(node, architecture=architecture) for name, node in view.nodes.items()}
     story = operations(TraceIndex(view.trace), world.now)[0]
-    rows = sequence_of(story, replace(view, nodes=nodes)).rows
+    rows = sequence_diagram_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
     assert sum("not traced" in row.labels for row in rows) == notes
 
@@ -289,9 +289,9 @@ def test_a_refuted_suspicion_is_neither_a_failure_nor_the_default_story() -> Non
     suspected = scene_at(KILLED + SECOND, paused_story)
     assert "suspicion of n4" in text(paint(suspected, 120, 36))
     refuted = scene_at(KILLED + 3 * SECOND, paused_story)
-    kept = refresh_stories(NO_STORIES, refuted.view, refuted.now, "")
+    kept = refresh_saved_traces(NO_STORIES, refuted.view, refuted.now, "")
     kept = replace(kept, playing=put(0).story_selection.story)
-    frame = text(paint(replace(refuted, story_selection=StorySelection(kept=kept)), 120, 36))
+    frame = text(paint(replace(refuted, story_selection=TraceSelection(kept=kept)), 120, 36))
     assert "SUSPICION OF n4" in frame
     assert f"Sequence put {KEY.decode()}" in frame
 
@@ -303,7 +303,7 @@ def test_role_at_the_edge_does_not_touch_its_neighbour(width: int) -> None:
     diagram = replace(diagram_of(scene), roles=roles)
     frame, area = Frame(width, 1), Box(0, 0, width, 1)
     gap = width // 6
-    _paint_roles(
+    _paint_node_roles(
         frame, area, diagram, {NodeId("n4"): width - 3 - gap, NodeId("n5"): width - 3}, gap
     )
     assert set(frame.lines()[0].split()) <= {"entry", "point", "coordinator", "coord."}

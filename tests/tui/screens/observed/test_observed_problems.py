@@ -13,9 +13,9 @@ from cluster.values.observed import RecoveryStage
 from tests.tui.observed_cluster import NAMES, A, B, C, D, ObservedCluster, even_layout
 from tui.engines.poll import PolledState
 from tui.names import ScreenName
-from tui.screens.panels.event_list import whole_clauses
-from tui.screens.panels.forecast import forecasts
-from tui.screens.panels.stages import rows_of
+from tui.screens.panels.event_list import drop_clauses_to_fit
+from tui.screens.panels.forecast import upcoming_events
+from tui.screens.panels.stages import incident_stage_names
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.details.next_steps import required_action_texts
 from tui.status.health.alarms import alarms
@@ -23,8 +23,8 @@ from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import findings
 from tui.status.health.incidents import found_silent
 from tui.status.health.verdict import FIGURE, brief_verdict, verdict
-from tui.status.state.observed import availability, format_range, shown_ring
-from tui.view.format import short_names
+from tui.status.state.observed import format_range, ring_availability, shown_ring
+from tui.view.format import abbreviate_names
 
 
 def polled(names: tuple[NodeId, ...] = NAMES, down: Collection[NodeId] = ()) -> ObservedCluster:
@@ -78,7 +78,7 @@ def test_the_ring_of_the_first_alarm_is_shown_without_its_idle_owners() -> None:
     ring = shown_ring(cluster.view, cluster.at, "")
     assert ring is not None
     assert ring.names == ("users",)
-    state = availability(cluster.view, cluster.at, ring.layout)
+    state = ring_availability(cluster.view, cluster.at, ring.layout)
     assert (state.down, state.critical.fraction) == ({B}, 0.5)
     assert "not serving" in text(cluster, "ring")
 
@@ -105,7 +105,9 @@ def test_a_split_shows_the_worst_side_or_that_of_the_selected_node() -> None:
     cluster = polled()
     isolate(cluster, D)
     layout = cluster.rings["orders"]
-    worst, largest = (availability(cluster.view, cluster.at, layout, name) for name in (None, A))
+    worst, largest = (
+        ring_availability(cluster.view, cluster.at, layout, name) for name in (None, A)
+    )
     assert (worst.side, worst.unserved.fraction) == ((D,), 0.25)
     assert (largest.side, largest.critical.fraction) == ((A, B, C), 0)
     assert f"{D} cut off" in text(cluster, "home")
@@ -116,7 +118,7 @@ def test_one_broken_link_affects_only_the_clients_of_its_nodes() -> None:
     cluster = polled()
     mark_dead(cluster, A, B)
     cluster.poll(2)
-    state = availability(cluster.view, cluster.at, cluster.rings["users"])
+    state = ring_availability(cluster.view, cluster.at, cluster.rings["users"])
     assert (state.side, state.down) == ((A,), {B})
     assert "4 of 4 alive" not in text(cluster, "home")
 
@@ -127,7 +129,7 @@ def test_a_slow_node_is_neither_down_nor_unpolled() -> None:
     cluster.poll(8)
     assert "slow" in {finding.subcode for finding in findings(cluster.view, cluster.at)}
     isolate(cluster, D)
-    assert availability(cluster.view, cluster.at, cluster.rings["orders"], A).down == {D}
+    assert ring_availability(cluster.view, cluster.at, cluster.rings["orders"], A).down == {D}
 
 
 def test_a_problem_is_resolved_only_when_its_nodes_are_back() -> None:
@@ -170,7 +172,7 @@ def test_the_next_step_is_not_displaced_or_replaced_by_a_reference() -> None:
     cluster = polled(down={D})
     step = "start the node " * 9
     report(cluster, Finding("queries-refused", "Fails", must_start=(D,), next_step=step, short_step="start it"))  # fmt: skip
-    assert not forecasts(cluster.scene())
+    assert not upcoming_events(cluster.scene())
     assert "Action needed: start it." in required_action_texts(cluster.view, cluster.at)
 
 
@@ -230,8 +232,8 @@ def test_both_matrices_name_the_nodes() -> None:
 
 
 def test_addresses_are_shortened_to_whole_octets_and_are_not_figures() -> None:
-    assert [*short_names(["10.0.0.11", "10.0.0.12"], 6).values()] == [".11", ".12"]
-    assert [*short_names(["10.0.1.11", "10.0.2.11"], 6).values()] == [".1.11", ".2.11"]
+    assert [*abbreviate_names(["10.0.0.11", "10.0.0.12"], 6).values()] == [".11", ".12"]
+    assert [*abbreviate_names(["10.0.1.11", "10.0.2.11"], 6).values()] == [".1.11", ".2.11"]
     assert FIGURE.findall("3 ranges fail: 10.0.0.11 is down") == ["3"]
 
 
@@ -246,7 +248,7 @@ def test_no_screen_shows_placeholders_or_masterless_terms(size: tuple[int, int])
 
 def test_a_shortened_event_never_keeps_half_of_its_advice() -> None:
     event = "The node serves no requests; when it has caught up, enable the node again"
-    assert whole_clauses(event, 60) == "The node serves no requests"
+    assert drop_clauses_to_fit(event, 60) == "The node serves no requests"
 
 
 def test_a_node_with_a_closed_client_port_still_counts_as_a_replica() -> None:
@@ -255,7 +257,7 @@ def test_a_node_with_a_closed_client_port_still_counts_as_a_replica() -> None:
     for name in (A, B, C):
         mark_dead(cluster, name)
     report(cluster, Finding("member-away", "Closed", nodes=(D,), subcode="client-port-closed"))
-    assert not availability(cluster.view, cluster.at, cluster.rings["orders"]).down
+    assert not ring_availability(cluster.view, cluster.at, cluster.rings["orders"]).down
 
 
 def test_diagnosis_does_not_repeat_a_dead_node_that_a_finding_explains() -> None:
@@ -285,7 +287,7 @@ def test_estimated_suspicion_has_a_stage() -> None:
     cluster.overrides = {name: {"groups": (), "opinions": opinions} for name in NAMES}
     cluster.down = {D}
     cluster.poll(4)
-    assert "suspected" in rows_of(cluster.scene(), cluster.view.incidents[0])
+    assert "suspected" in incident_stage_names(cluster.scene(), cluster.view.incidents[0])
 
 
 def test_verdict_does_not_repeat_the_state_of_a_node() -> None:

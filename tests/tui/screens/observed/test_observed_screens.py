@@ -33,10 +33,10 @@ from tui.names import ScreenName
 from tui.screens.observed.picture import PARTS, part_health
 from tui.screens.registry import PAINTERS, paint_screen
 from tui.status.health.cluster_state import cluster_state
-from tui.status.state.observed import availability
+from tui.status.state.observed import ring_availability
 from tui.status.state.placement import Health
-from tui.view.format import short_names
-from tui.view.pack import pack, unpack
+from tui.view.format import abbreviate_names
+from tui.view.pack import pack, unpack_facts
 from tui.view.ring_ranges import build_layout
 from tui.view.text_width import text_width
 
@@ -106,7 +106,7 @@ def test_the_shortcut_switches_rings_and_the_worst_ring_is_the_default() -> None
 def test_a_tiny_range_without_owners_is_drawn() -> None:
     cluster = failing()
     layout = build_layout(replace(TEMPLATE, quorum=0), {999: [A], 1_000: [D], 2**32 - 1: [B]})
-    live = availability(cluster.view, cluster.at, layout).live
+    live = ring_availability(cluster.view, cluster.at, layout).live
     assert part_health(layout, live, PARTS) == (Health.CRITICAL, *[Health.FULL] * (PARTS - 1))
 
 
@@ -163,7 +163,7 @@ def test_real_names_reach_advice_json_and_recordings(name: str) -> None:
     assert name in [each.name for each in report.nodes]
     assert report.verdict.startswith(name)
     assert any(step in line for line in status_text(report))
-    assert unpack(pack(facts, [0] * len(facts))).facts == facts
+    assert unpack_facts(pack(facts, [0] * len(facts))).facts == facts
 
 
 @pytest.mark.parametrize("width", [40, 60, 80])
@@ -177,7 +177,7 @@ def test_status_fits_the_width_and_loses_nothing(width: int) -> None:
 
 def test_a_shortened_label_shows_that_it_was_shortened() -> None:
     names = [f"shop{number}@host" for number in range(11, 14)]
-    assert list(short_names(names, 4).values()) == ["s…11", "s…12", "s…13"]
+    assert list(abbreviate_names(names, 4).values()) == ["s…11", "s…12", "s…13"]
 
 
 @pytest.mark.parametrize("screen", ["home", "matrix", "recovery"])

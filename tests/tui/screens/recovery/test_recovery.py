@@ -34,10 +34,10 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.claims import claims
-from tui.screens.panels.forecast import forecasts
-from tui.screens.panels.stages import shown_incident
-from tui.screens.recovery.chart import axis_of, bounds, whole_parts
+from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.forecast import upcoming_events
+from tui.screens.panels.stages import displayed_incident
+from tui.screens.recovery.chart import incident_time_axis, stage_time_limits_us, whole_parts
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import agreement
@@ -79,7 +79,7 @@ def test_short_screen_keeps_the_footer_and_open_stages(at: int) -> None:
     scene = scene_at(at)
     small, large = (paint(scene, 60, height).lines() for height in (12, 24))
     assert small[-1] == large[-1]
-    incident = shown_incident(scene)
+    incident = displayed_incident(scene)
     for number, stage in enumerate(incident.stages if incident is not None else (), start=1):
         assert not stage.open or any(line.startswith(f"│ {number} ") for line in small)
 
@@ -143,21 +143,21 @@ def test_summary_does_not_claim_dead_for_all_during_a_split() -> None:
 
 
 def test_bounds_follow_from_the_settings() -> None:
-    kill, pause = bounds(DEMO, 5, "kill"), bounds(DEMO, 5, "pause")
+    kill, pause = stage_time_limits_us(DEMO, 5, "kill"), stage_time_limits_us(DEMO, 5, "pause")
     assert kill["silent"] == DEMO.membership.probe_period_us + 2 * DEMO.membership.probe_timeout_us
     assert kill["suspected"] < pause["suspected"]
     assert "hints" not in kill
-    assert bounds(None, 5, "kill") == {}
+    assert stage_time_limits_us(None, 5, "kill") == {}
 
 
 def test_axis_covers_the_incident_and_grows_in_round_steps() -> None:
     incident = scene_at(DEAD).view.incidents[0]
     spans = [
-        axis_of(incident, KILLED + after * MS, 0, 40).span_us
+        incident_time_axis(incident, KILLED + after * MS, 0, 40).span_us
         for after in (100, 1_900, 4_900, 70_000)
     ]
     assert spans == [2 * SECOND, 2 * SECOND, 6 * SECOND, 80 * SECOND]
-    axis = axis_of(incident, KILLED + 900 * SECOND, 10, 40)
+    axis = incident_time_axis(incident, KILLED + 900 * SECOND, 10, 40)
     assert axis.span_us >= 900 * SECOND
     assert axis.column(incident.began) == 0
     assert axis.column(incident.began + axis.span_us * 2) == 39
@@ -170,9 +170,9 @@ def test_shown_incident_prefers_open_incidents_and_the_selected_node() -> None:
     at = split_story()[-1].at
     scene = scene_at(at, split_story)
     first, second = scene.view.incidents
-    assert shown_incident(scene) == second
+    assert displayed_incident(scene) == second
     other = scene_at(at, split_story, selected=NodeId("n1"))
-    assert shown_incident(other) == first
+    assert displayed_incident(other) == first
 
 
 @pytest.mark.wording
@@ -226,7 +226,7 @@ def test_the_cluster_picture_appears_only_on_a_large_screen() -> None:
 @pytest.mark.parametrize("size", SIZES)
 def test_every_forecast_is_shown(size: tuple[int, int]) -> None:
     for scene in (scene_at(DEAD), scene_at(split_story()[-1].at, split_story)):
-        shown, due = text(paint(scene, *size)), forecasts(scene)
+        shown, due = text(paint(scene, *size)), upcoming_events(scene)
         assert due
         assert all(any(variant in shown for variant in each.variants) for each in due)
 
@@ -236,10 +236,10 @@ def test_a_split_never_counts_as_agreement() -> None:
     splits = 0
     for at in range(KILLED, split_story()[-1].at, 500 * MS):
         scene = scene_at(at, split_story)
-        assert all(len(claim.brief) <= 34 for claim in claims(scene))
+        assert all(len(claim.brief) <= 34 for claim in measure_claims(scene))
         if agreement(scene.view, scene.now).network_groups:
             splits += 1
-            assert [c.mark for c in claims(scene) if "membership" in c.text] == ["no"]
+            assert [c.mark for c in measure_claims(scene) if "membership" in c.text] == ["no"]
     assert splits
 
 

@@ -27,7 +27,7 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.stages import RECENT_US, TERMS, shown_incident, stages_of
+from tui.screens.panels.stages import RECENT_US, TERMS, displayed_incident, incident_stages
 from tui.screens.recovery.panel import paint_recovery_panel
 
 TITLES = [TERMS[name].title for name in STAGES]
@@ -120,21 +120,21 @@ def test_nothing_is_drawn_outside_the_box(width: int, height: int) -> None:
 
 def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
-    incident = shown_incident(scene)
+    incident = displayed_incident(scene)
     assert incident is not None
     assert incident.stage("dead").open
-    dead = next(stage for stage in stages_of(scene, incident) if stage.name == "dead")
+    dead = next(stage for stage in incident_stages(scene, incident) if stage.name == "dead")
     across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
     assert dead.began == incident.stage("dead").began
     assert dead.ended == max(node.opinions[incident.subject].since for node in across)
     assert "✓ Dead" in chips(scene)
     without_log = replace(scene, view=replace(scene.view, events=()))
-    assert dead in stages_of(without_log, incident)
+    assert dead in incident_stages(without_log, incident)
 
 
 def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
-    measured = stages_of(scene, shown_incident(scene))[2]
+    measured = incident_stages(scene, displayed_incident(scene))[2]
     assert measured.name == "dead"
     assert measured.ended > measured.began
     removals = [
@@ -145,7 +145,7 @@ def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
         and (claim := replace(change.claim, state=MemberState.REMOVED))
     ]
     late = replace(scene, view=replace(fold(scene.view, removals), events=()))
-    assert stages_of(late, shown_incident(late))[2] == measured
+    assert incident_stages(late, displayed_incident(late))[2] == measured
 
     # A recording of an earlier release has no time, but the stage stays finished.
     unrecorded = tuple(replace(each, declarations=()) for each in late.view.incidents)
@@ -173,7 +173,7 @@ def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> No
     )
     assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
     for incident in scene.view.incidents:
-        (stage,) = (each for each in stages_of(scene, incident) if each.name == "promoted")
+        (stage,) = (each for each in incident_stages(scene, incident) if each.name == "promoted")
         assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
 
 

@@ -26,7 +26,7 @@ from tests.tui.story import (
     scene_at,
     split_story,
 )
-from tui.draw.cluster_drawing import Drawing, Pin, draw_cluster
+from tui.draw.cluster_drawing import ClusterDiagram, RingMarker, draw_cluster
 from tui.draw.frame import Frame, ink_at
 from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps
@@ -280,8 +280,8 @@ def test_a_long_key_is_shortened_on_its_replicas(size: tuple[int, int], tag: str
 def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
     for partition in range(64):
-        pin = Pin((partition + 0.5) / 64, ("cat meow",))
-        frame = draw_cluster(Drawing((nodes,), (Arc("band"),) * 64, pin=pin), 94, 44)
+        pin = RingMarker((partition + 0.5) / 64, ("cat meow",))
+        frame = draw_cluster(ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin), 94, 44)
         ((y, line),) = ((y, line) for y, line in enumerate(frame.lines()) if "cat meow" in line)
         surroundings = Box(line.index("cat meow"), y - 1, len("cat meow"), 3)
         assert not overlaps(surroundings, (Box(*hit[:4]) for hit in frame.hits)), partition
@@ -290,7 +290,7 @@ def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
 def test_the_scale_keeps_its_distance_from_the_caption_of_a_key() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
     for partition in range(64):
-        pin = Pin((partition + 0.5) / 64, ("cat",), f"partition {partition}")
-        drawing = Drawing((nodes,), (Arc("band"),) * 64, pin=pin, scale=("0", "32", "63"))
+        pin = RingMarker((partition + 0.5) / 64, ("cat",), f"partition {partition}")
+        drawing = ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin, scale=("0", "32", "63"))
         text = "\n".join(draw_cluster(drawing, 48, 26).lines())
         assert not re.search(r"partition \d+ {1,3}\d|\d {1,3}partition", text), partition

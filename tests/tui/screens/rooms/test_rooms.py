@@ -34,9 +34,9 @@ from tui.fold.fold import fold
 from tui.glyphs import ascii_only
 from tui.keys import resolve_action
 from tui.scene import Scene
-from tui.screens.rooms.screen import paint, room_detail
+from tui.screens.rooms.screen import choose_room_detail, paint
 from tui.screens.sheets.help import paint_help
-from tui.status.details.room_lanes import LINGER_US, lanes
+from tui.status.details.room_lanes import LINGER_US, room_cells_by_node
 from tui.status.state.agreement import agreement
 from tui.view.format import duration
 from tui.view.model import ClusterView
@@ -144,7 +144,7 @@ def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
     from tui.status.details.room_lanes import RoomCell
 
     cells = [RoomCell(n, f"room-{n}", "serving") for n in range(most)]
-    grain = room_detail({N4: cells}, 70, rows)
+    grain = choose_room_detail({N4: cells}, 70, rows)
     assert -(-most // grain.rooms_per_mark) <= 70 // grain.cell * rows
 
 
@@ -152,7 +152,9 @@ def test_the_densest_lane_always_fits(most: int, rows: int) -> None:
 def test_a_dead_nodes_lane_empties_into_the_others() -> None:
     def left(at: int) -> int:
         judged = agreement(view_at(at, fallen), at)
-        return sum(c.mark == "orphan" for c in lanes(view_at(at, fallen), at, judged)[N4])
+        return sum(
+            c.mark == "orphan" for c in room_cells_by_node(view_at(at, fallen), at, judged)[N4]
+        )
 
     before = view_at(CALM, fallen).rooms.instance_counts[N4]
     counted = [left(at) for at in range(KILLED + 10 * MS, HOME_AGAIN, 50 * MS)]
@@ -169,7 +171,7 @@ def test_moved_room_is_briefly_marked_at_its_source_and_target() -> None:
         (EMPTYING, ("left", "arrived")),
         (flight.ended + LINGER_US, ("", "serving")),
     ):
-        drawn = lanes(gone, at, agreement(gone, at))
+        drawn = room_cells_by_node(gone, at, agreement(gone, at))
         there = {n: [c.mark for c in cells if c.room == "room-6"] for n, cells in drawn.items()}
         assert there[N4] == [m for m in marks[:1] if m]
         assert there[flight.to] == [marks[1]]

@@ -8,7 +8,7 @@ from tui.engines.erlang.adapter import RECOVERY_NOTES
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.claims import claims
+from tui.screens.panels.claims import measure_claims
 from tui.sources.poll_facts import PollDiffer
 from tui.view.model import ClusterView
 
@@ -56,5 +56,5 @@ class Parting:
 
 def agreed(scene: Scene) -> tuple[str, str]:
     """Return the symbol and the value of the displayed claim that all live nodes agree."""
-    claim = claims(scene)[0]
+    claim = measure_claims(scene)[0]
     return claim.mark, claim.figure

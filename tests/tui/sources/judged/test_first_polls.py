@@ -17,7 +17,7 @@ from tui.engines.poll import Poll, PolledNode
 from tui.engines.registry import ENGINES, Engine
 from tui.fold.fold import fold
 from tui.sources import polled as foreign
-from tui.sources.polled import ForeignSource, watch_cluster, with_fallback_addresses
+from tui.sources.polled import ExternalClusterSource, watch_cluster, with_fallback_addresses
 from tui.view.model import ClusterView
 
 A, B, C = (NodeId(f"{name}@h") for name in "abc")
@@ -48,7 +48,7 @@ class Scripted:
         listing = {A: ConnectedNodes(frozenset({B, C}) if whole else frozenset())}
         rows = {
             name: PolledNode(name, held)
-            for name, held in self.mesh.opinions(listing, at / SECOND).items()
+            for name, held in self.mesh.build_membership_views(listing, at / SECOND).items()
         }
         elects, measures = (each in self.places for each in ("electing", "measuring"))
         unsettled = (elects or measures) and self.looked < LOOKS
@@ -71,13 +71,13 @@ def engine(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_dead_seed_is_reported_and_fallback_addresses_are_tried() -> None:
-    named = ForeignSource("scripted://dead")
+    named = ExternalClusterSource("scripted://dead")
     assert await named.look() == []
     options = DashboardOptions(
         waiting_message="waiting for scripted://dead…", connection_error=lambda: named.error
     )
     assert startup_progress(options, ClusterView()).startswith(named.error)
-    source = ForeignSource("scripted://dead", fallback_addresses=("dead", "alive"))
+    source = ExternalClusterSource("scripted://dead", fallback_addresses=("dead", "alive"))
     assert fold(ClusterView(), await source.look()).nodes.keys() == {A, B, C}
 
 

@@ -21,15 +21,15 @@ from tui.scene import Scene
 from tui.screens.keys.screen import paint
 from tui.status.details.key_detail import (
     KEY_TARGET,
+    compare_with_replicas,
     format_context,
     locate_key,
     query_unavailable_reason,
-    relation,
     replica_summary,
     value_text,
 )
 from tui.status.state.coverage import common_ring
-from tui.view.key_inspection import Inspection, KeyCopy, KeyReading
+from tui.view.key_inspection import Inspection, KeyCopy, KeyReadResult
 from tui.view.model import ClusterView
 
 KEY = "room:7/a1"
@@ -58,7 +58,7 @@ def whole() -> Inspection:
     return Inspection(
         KEY,
         copies=tuple(copy(name, B, BLUE) for name in owners()),
-        readings=(KeyReading(owners()[0], 0, 200, 2_300, owners()[:2]),),
+        readings=(KeyReadResult(owners()[0], 0, 200, 2_300, owners()[:2]),),
     )
 
 
@@ -77,8 +77,8 @@ def forked() -> Inspection:
             copy(keeper, B, BLUE),
         ),
         readings=(
-            KeyReading(first, 0, 300, 2_300, (first, second)),
-            KeyReading(first, 3, 503, 1_500_000, (), "2 of 3 replicas answered"),
+            KeyReadResult(first, 0, 300, 2_300, (first, second)),
+            KeyReadResult(first, 3, 503, 1_500_000, (), "2 of 3 replicas answered"),
         ),
     )
 
@@ -117,13 +117,13 @@ def test_replicas_are_compared_by_version_vector() -> None:
     first, second, third = owners()
     newest, behind = copy(first, B, BLUE), copy(second, A, RED)
     apart = copy(third, {**A, "n5.1f.1": 1}, RED)
-    assert relation(newest, (newest, behind)) == "newest"
-    assert relation(behind, (newest, behind)) == "behind"
-    assert relation(apart, (newest, apart)) == "apart"
+    assert compare_with_replicas(newest, (newest, behind)) == "newest"
+    assert compare_with_replicas(behind, (newest, behind)) == "behind"
+    assert compare_with_replicas(apart, (newest, apart)) == "apart"
     sides = (newest, copy(second, B, BLUE), apart, copy(N4, {**A, "n5.1f.1": 1}, RED))
-    assert {relation(each, sides) for each in sides} == {"apart"}
-    assert relation(copy(first, {}), (newest, behind)) == "nothing"
-    assert relation(KeyCopy(first, 0), (newest,)) == "unknown"
+    assert {compare_with_replicas(each, sides) for each in sides} == {"apart"}
+    assert compare_with_replicas(copy(first, {}), (newest, behind)) == "nothing"
+    assert compare_with_replicas(KeyCopy(first, 0), (newest,)) == "unknown"
 
 
 @given(st.lists(st.dictionaries(st.sampled_from("abc"), st.integers(1, 3)), min_size=1, max_size=4))
@@ -134,7 +134,7 @@ def test_replica_is_behind_or_concurrent_only_if_another_has_newer_writes(
                    for i, each in enumerate(contexts))  # fmt: skip
     for each in copies:
         assert each.held is not None
-        stands = relation(each, copies)
+        stands = compare_with_replicas(each, copies)
         rest = [c.held.context for c in copies if c is not each and c.held is not None]
         ahead = any(
             count > each.held.context.get(actor, 0) for c in rest for actor, count in c.items()
@@ -212,9 +212,9 @@ def test_key_prompt_supports_typing_and_editing() -> None:
     keys = (("r", "r"), ("colon", ":"), ("x", "x"), ("backspace", None), ("up", None), ("7", "7"))
     for key, character in keys:
         assert inspector.handle_key(key, character)
-        assert inspector.typing
+        assert inspector.is_prompt_open
     assert inspector.handle_key("enter", None)
-    assert (inspector.typing, inspector.seen.key) == (False, "r:7")
+    assert (inspector.is_prompt_open, inspector.seen.key) == (False, "r:7")
     inspector.open_prompt()
     assert inspector.handle_key("escape", None), "the key that was looked at before still is"
 
@@ -223,7 +223,7 @@ def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
     seen, now = real_view()
     scene_of = Scene(seen, now, can_inject_faults=True)
     inspector = KeyInspector(lambda: None)
-    inspector.follow(scene_of, tab_open=False)
+    inspector.update_polling(scene_of, tab_open=False)
     inspector.open_prompt()
     first, *others = inspector.seen.offered
     assert first == "room:7/a1"
@@ -240,10 +240,10 @@ def test_recent_keys_are_offered_and_selected_with_arrows() -> None:
 def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> None:
     live = Scene(*real_view(), live=False)
     inspector = KeyInspector(lambda: None)
-    inspector.follow(live, tab_open=True)
+    inspector.update_polling(live, tab_open=True)
     assert inspector.seen.key == "room:7/a1"
     assert inspector.seen.key in inspector.seen.offered
-    assert not inspector.typing
+    assert not inspector.is_prompt_open
 
 
 def test_list_is_left_of_the_details_on_a_large_screen() -> None:

@@ -15,10 +15,10 @@ from tui.cli.text.layout import to_json
 from tui.cli.text.status import StatusWatch, status_text
 from tui.cli.text.status_report import status
 from tui.status.health.alarms import alarms
-from tui.status.health.findings import assess, findings
+from tui.status.health.findings import assess_health, findings
 from tui.status.health.statements import long_text
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
-from tui.status.text.finding_text import describe, describe_within, headline
+from tui.status.text.finding_text import describe, describe_within_width, headline
 from tui.view.format import Tone
 
 EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
@@ -287,7 +287,7 @@ def outline(finding: Finding) -> str:
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scenario_has_the_expected_findings(name: str) -> None:
     view, now = SCENARIOS[name]()
-    assessment = assess(view, now)
+    assessment = assess_health(view, now)
     assert (
         assessment.tone,
         [outline(each) for each in assessment.line if each.code != "client-rates"],
@@ -306,7 +306,7 @@ def test_every_output_derives_from_the_findings(name: str) -> None:
     assert report.fine or line.tone != "good"
     for spans in (line.spans, line.short_spans):
         first = spans[0].finding
-        assert first == assess(view, now).line[0] or first.code == "still-gone"
+        assert first == assess_health(view, now).line[0] or first.code == "still-gone"
     for text, spans, gap in ((line.whole, line.spans, " "), (line.short, line.short_spans, " · ")):
         assert gap.join(text[start:end] for start, end, _ in spans) == text
         assert all(each in listed or each.code == "still-gone" for _, _, each in spans)
@@ -364,13 +364,13 @@ def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
     first, later = (status(view_at(at), at) for at in (DEAD, DEAD + SECOND))
     assert first.verdict != later.verdict
     assert watch.has_changed(first)
-    assert watch.block(first, DEAD)[1] == first.verdict
+    assert watch.format_status(first, DEAD)[1] == first.verdict
     assert not watch.has_changed(later)
     draining = status(
         changed(view_at(DEAD), N1, drain=SCENARIOS["leaving"]()[0].nodes[N1].drain), DEAD
     )
     assert watch.has_changed(draining)
-    assert watch.block(draining, DEAD)[0] == ""
+    assert watch.format_status(draining, DEAD)[0] == ""
 
 
 def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
@@ -381,7 +381,9 @@ def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
 
 def forms(finding: Finding) -> list[str]:
     """Return the distinct descriptions of a finding from wide to narrow."""
-    return list(dict.fromkeys(describe_within(finding, width, ())[0] for width in range(99, 0, -1)))
+    return list(
+        dict.fromkeys(describe_within_width(finding, width, ())[0] for width in range(99, 0, -1))
+    )
 
 
 def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> None:
@@ -409,8 +411,8 @@ def test_a_narrow_line_keeps_the_step_only_where_a_node_must_be_started() -> Non
 def test_the_cause_is_dropped_instead_of_abbreviating_names() -> None:
     names = (NodeId("a@example.org"), NodeId("b@example.org"))
     finding = Finding("split", "a@example.org waits", "b@example.org hangs", names, subcode="s")
-    assert describe_within(finding, 40, names) == (describe(finding), True)
-    assert describe_within(finding, 20, names) == ("a@example.org waits", False)
+    assert describe_within_width(finding, 40, names) == (describe(finding), True)
+    assert describe_within_width(finding, 20, names) == ("a@example.org waits", False)
 
 
 def test_a_finding_from_an_old_recording_is_shortened_and_classified() -> None:

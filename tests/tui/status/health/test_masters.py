@@ -40,7 +40,7 @@ from tui.screens.overview import screen as home
 from tui.screens.ring import screen as ring
 from tui.status.health.findings import findings
 from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
-from tui.status.state.masters import architecture_of, followers, leaders, mastership
+from tui.status.state.masters import architecture_of, followers, leaders, master_status_of
 
 Tell = Callable[[], tuple[Fact, ...]]
 Paint = Callable[[Scene, int, int], Frame]
@@ -100,10 +100,10 @@ def test_split_brain_shows_two_masters() -> None:
 def test_paused_master_is_silent_and_dead_master_has_no_role() -> None:
     at = KILLED + 2 * SECOND
     view = view_at(at, paused_master)
-    assert mastership(view, view.nodes[N1], at) == "silent"
-    assert mastership(view, view.nodes[N2], at) == "acting"
+    assert master_status_of(view, view.nodes[N1], at) == "silent"
+    assert master_status_of(view, view.nodes[N2], at) == "acting"
     dead = view_at(at, single_death)
-    assert mastership(dead, dead.nodes[N1], at) == ""
+    assert master_status_of(dead, dead.nodes[N1], at) == ""
 
 
 def test_pause_interrupts_a_period_of_leadership() -> None:
@@ -211,6 +211,6 @@ def test_status_is_fine_only_if_all_nodes_follow_one_master() -> None:
 @pytest.mark.wording
 def test_plain_log_reports_masters() -> None:
     lines: list[str] = []
-    PlainLog(lines.append).show(view_at(SPLIT, two_masters), SPLIT)
+    PlainLog(lines.append).print_new_events(view_at(SPLIT, two_masters), SPLIT)
     assert "n4 and n5 follow n3." in lines[-1]
     assert any(re.search("n3 +became master in term 2", line) for line in lines)

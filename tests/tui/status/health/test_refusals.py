@@ -28,8 +28,8 @@ from tests.tui.story import MS, SECOND
 from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.overview.screen import paint
-from tui.screens.panels.claims import claims
-from tui.screens.panels.forecast import WRITABLE, forecasts
+from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.forecast import WRITABLE, upcoming_events
 from tui.status.details.node_detail import node_sentence
 from tui.status.health.alarms import alarms
 from tui.status.health.verdict import verdict
@@ -99,7 +99,7 @@ def test_failing_reads_are_reported_with_failing_writes() -> None:
 
 
 def test_replicas_for_a_full_disk_wait_until_it_is_writable() -> None:
-    due = forecasts(Scene(*SCENARIOS["hints-for-a-full-disk"]()))
+    due = upcoming_events(Scene(*SCENARIOS["hints-for-a-full-disk"]()))
     assert [(each.when, figures(each.what)) for each in due] == [
         (WRITABLE, ["n3", "4"]),
         (WRITABLE, ["n3", "7"]),
@@ -140,7 +140,9 @@ def test_few_failed_operations_are_not_reported() -> None:
 @pytest.mark.wording
 def test_availability_claim_fails_while_operations_fail() -> None:
     def claim(view: ClusterView) -> tuple[str, str]:
-        (found,) = (c for c in claims(Scene(view, END)) if c.text.endswith("operations served"))
+        (found,) = (
+            c for c in measure_claims(Scene(view, END)) if c.text.endswith("operations served")
+        )
         return found.mark, found.figure
 
     assert claim(disks_full("n1", answered=3)) == ("no", "23.1% in the last 10 s")
@@ -189,6 +191,8 @@ def test_current_share_is_zero_when_nothing_has_succeeded_for_five_seconds() -> 
         for tally in view.masters.operation_counts
     )
     scene = Scene(replace(view, masters=replace(view.masters, operation_counts=tallies)), END)
-    (served,) = (claim for claim in claims(scene) if claim.text.endswith("operations served"))
+    (served,) = (
+        claim for claim in measure_claims(scene) if claim.text.endswith("operations served")
+    )
     assert served.figure == "52.5% in the last 10 s"
     assert served.brief.endswith("% served, now 0.0%")

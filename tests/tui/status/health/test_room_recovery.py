@@ -9,8 +9,8 @@ from tests.tui.narrator import MS, N4
 from tests.tui.rooms_story import KILLED, settled
 from tests.tui.story import fall
 from tui.fold.fold import fold
-from tui.fold.rooms import Recoveries
-from tui.status.health.rooms import check_rooms, room_clauses
+from tui.fold.rooms import RoomRecoveryTracker
+from tui.status.health.rooms import check_rooms, describe_room_health
 from tui.view.model import ClusterView
 from tui.view.rooms import RoomsRecovery
 
@@ -40,11 +40,11 @@ def test_recovery_is_no_warning_if_its_rooms_already_run_elsewhere() -> None:
     (recovery,) = view.rooms.recoveries
     assert not recovery.ended
     assert check_rooms(view, view.at).healthy
-    assert room_clauses(view, view.at) == []
+    assert describe_room_health(view, view.at) == []
 
 
 def test_outdated_gossip_does_not_end_the_recovery_of_a_killed_node() -> None:
-    recoveries = Recoveries(
+    recoveries = RoomRecoveryTracker(
         (RoomsRecovery(N4, 1, KILLED, "killed", 3), RoomsRecovery(N4, 2, KILLED, "paused", 3))
     )
     for epoch in (1, 2):

@@ -45,13 +45,13 @@ from tests.tui.status.scenarios import (
 from tests.tui.story import removed_story
 from tui.fold.events import RoomEvent
 from tui.fold.fold import describe_fact, fold
-from tui.status.details.room_lanes import home_of
+from tui.status.details.room_lanes import locate_room
 from tui.status.health.findings import findings
 from tui.status.health.rooms import check_rooms
 from tui.status.health.verdict import verdict
-from tui.status.text.event_log import burst_phrase
+from tui.status.text.event_log import describe_room_burst
 from tui.view.model import LAB, ClusterView
-from tui.view.rooms import Burst, BurstKind
+from tui.view.rooms import BurstKind, RoomEventBurst
 
 N1, N2 = NodeId("n1"), NodeId("n2")
 ONE, TWO = Token(1, N1, 7), Token(2, N2, 7)
@@ -110,8 +110,8 @@ def test_every_kind_of_room_fact_has_a_message() -> None:
 
 @pytest.mark.parametrize("kind", get_args(BurstKind))
 def test_burst_is_one_line_with_a_count(kind: BurstKind) -> None:
-    burst = Burst(kind, N1, START, START, 41, ("room-1", "room-2"), (N2,), 12_000)
-    said = burst_phrase(burst)
+    burst = RoomEventBurst(kind, N1, START, START, 41, ("room-1", "room-2"), (N2,), 12_000)
+    said = describe_room_burst(burst)
     assert "41" in said.text
     assert "\n" not in said.text
 
@@ -191,13 +191,13 @@ def test_a_room_belongs_to_the_best_owner_that_serves() -> None:
     at = CALM
     view = view_at(at, fallen)
     for room in view.rooms.by_name.values():
-        home = home_of(view, room.name, at)
+        home = locate_room(view, room.name, at)
         assert home is not None
         assert home.node == room.instances[0].node
     later = view_at(HOME_AGAIN, fallen)
     moved = [n for n in later.rooms.by_name if later.rooms.by_name[n].why == "died"]
     for name in moved:
-        home = home_of(later, name, HOME_AGAIN)
+        home = locate_room(later, name, HOME_AGAIN)
         assert home is not None
         assert home.node == later.rooms.by_name[name].instances[0].node
-    assert home_of(replace(view, nodes={}), "room-1", at) is None
+    assert locate_room(replace(view, nodes={}), "room-1", at) is None

@@ -56,9 +56,9 @@ def test_verdict_always_fits_and_is_never_empty(tell: Tell) -> None:
 
 def test_within_returns_the_longest_form_that_fits() -> None:
     said = StatusLine("a long sentence.", "good", "short")
-    assert said.within(20) == "a long sentence."
-    assert said.within(10) == "short"
-    assert said.within(4) == "sho…"
+    assert said.text_for_width(20) == "a long sentence."
+    assert said.text_for_width(10) == "short"
+    assert said.text_for_width(4) == "sho…"
 
 
 def test_recovery_is_unaudited_until_writes_are_read_back() -> None:

@@ -33,7 +33,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import latest_change
 from tui.screens.members.screen import paint
-from tui.status.state.agreement import agreement, differs, is_live, sides
+from tui.status.state.agreement import agreement, disagrees_with_majority, is_live, sides
 from tui.status.state.coverage import (
     common_ring,
     node_states,
@@ -71,15 +71,15 @@ def test_lagging_node_is_named_with_its_delay() -> None:
     assert judged.differing[N3] == (N4,)
     assert judged.subjects[N4].late == (N3,)
     assert judged.stale_since(N3) == judged.since == KILLED + 310 * MS
-    assert judged.behind[N3] == 1
-    assert judged.behind[NodeId("n1")] == 0
+    assert judged.stale_opinion_counts[N3] == 1
+    assert judged.stale_opinion_counts[NodeId("n1")] == 0
 
 
 def test_the_first_to_know_differs_from_the_majority_but_is_not_behind() -> None:
     at = KILLED + 330 * MS
     judged = agreement(view_at(at), at)
     assert judged.differing[NodeId("n2")] == (N4,)
-    assert judged.behind[NodeId("n2")] == 0
+    assert judged.stale_opinion_counts[NodeId("n2")] == 0
     assert judged.state(N4) is MemberState.ALIVE
 
 
@@ -123,8 +123,10 @@ def test_views_in_a_split_agree_only_within_each_side() -> None:
     judged = agreement(view, at)
     for name in judged.observers:
         columns = judged.seen_by(name)
-        assert not any(differs(view.nodes[name], columns[other]) for other in view.nodes)
-        assert judged.behind[name] == judged.stale_since(name) == 0
+        assert not any(
+            disagrees_with_majority(view.nodes[name], columns[other]) for other in view.nodes
+        )
+        assert judged.stale_opinion_counts[name] == judged.stale_since(name) == 0
     assert not judged.all
     lines = "\n".join(paint(Scene(view, at), 120, 36).lines())
     assert "▐" not in lines
@@ -230,7 +232,7 @@ def test_beliefs_of_an_isolated_node_are_not_news() -> None:
         cut_off_text([NodeId("n2")])
     }
     judged = agreement(view, view.at)
-    assert not any(judged.behind[NodeId(n)] for n in ("n1", "n3", "n4", "n5"))
+    assert not any(judged.stale_opinion_counts[NodeId(n)] for n in ("n1", "n3", "n4", "n5"))
 
 
 def test_a_join_names_the_joiner() -> None:

@@ -12,7 +12,7 @@ from cluster.runtime.network.faults import TransportFault, TransportFaults
 from cluster.values.members import NOBODY, NodeId
 from tests.world import World
 from tui.fold.fold import fold
-from tui.status.state.legacy_findings import disk_cause, fault_amounts, has_full_disk
+from tui.status.state.legacy_findings import disk_cause, fault_magnitude_by_peer, has_full_disk
 from tui.view.model import ClusterView
 
 N1, N2 = NodeId("n1"), NodeId("n2")
@@ -61,5 +61,10 @@ def test_fault_amounts_are_the_same_from_fields_and_from_older_text() -> None:
     faults.apply(TransportFault("loss", (), "both", 0.3, 0))
     old_detail = "30% loss with everyone; 200 ms delay to n2"  # verbatim
     for kind, expected in (("delay", ((N2, 200),)), ("loss", ((NOBODY, 30),))):
-        assert fault_amounts(FaultInjected(kind, N1, (), "", faults.amounts(kind))) == expected
-        assert fault_amounts(FaultInjected(kind, N1, (), old_detail)) == expected
+        assert (
+            fault_magnitude_by_peer(
+                FaultInjected(kind, N1, (), "", faults.fault_amounts_by_peer(kind))
+            )
+            == expected
+        )
+        assert fault_magnitude_by_peer(FaultInjected(kind, N1, (), old_detail)) == expected

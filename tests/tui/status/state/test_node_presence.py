@@ -14,7 +14,7 @@ from cluster.sim.interactive.session import START, WatchSession
 from tests.tui.status.diagnoses import shown
 from tui.fold.fold import fold
 from tui.scene import Scene
-from tui.screens.panels.forecast import RECONNECTED, forecasts
+from tui.screens.panels.forecast import RECONNECTED, upcoming_events
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import node_states
@@ -64,7 +64,9 @@ def test_partition_is_reported_as_a_partition_throughout(
         assert ABSENT.isdisjoint(shown(line)), context
         lasts = CUT <= now < HEALED
         assert bool(agreement(view, now).network_groups) == lasts, context
-        assert lasts or all(due.when != RECONNECTED for due in forecasts(Scene(view, now))), context
+        assert lasts or all(due.when != RECONNECTED for due in upcoming_events(Scene(view, now))), (
+            context
+        )
         for name, state in node_states(view, now).items():
             assert state.cut_off == (lasts and verb == "isolate" and name == "n2"), context
             assert state.cut_off or state.word == "alive", context
@@ -76,7 +78,7 @@ def test_partition_is_reported_as_a_partition_throughout(
 def test_no_forecast_describes_a_partition_as_a_death(verb: str, subject: str, seed: int) -> None:
     death = re.compile(r"\b(gone|away|(is|are)( declared)? dead|leaves? the ring;|1 copy|no copy)")
     for view in views(verb, subject, seed):
-        for due in forecasts(Scene(view, view.at)):
+        for due in upcoming_events(Scene(view, view.at)):
             assert not death.search(due.text)
             assert not (CUT <= view.at < HEALED and due.when == "now" and "kept for" in due.what)
 

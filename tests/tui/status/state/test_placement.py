@@ -47,7 +47,7 @@ def test_key_has_the_replicas_and_fallbacks_that_the_nodes_compute() -> None:
         assert location is not None
         assert location.partition == partition_of(key.encode(), 64)
         ranking = (*location.replicas, *fallbacks(reported, location.partition))
-        assert ranking == ring.ranking(location.partition)
+        assert ranking == ring.preference_list(location.partition)
 
 
 @pytest.mark.parametrize(

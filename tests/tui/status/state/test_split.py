@@ -13,11 +13,11 @@ from tests.tui.story import KILLED, MS, QUIET, SECOND, split_story, story, view_
 from tui.scene import Scene
 from tui.screens.members import screen as matrix
 from tui.screens.node import screen as node
-from tui.screens.panels.claims import claims
-from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, forecasts
-from tui.screens.panels.stages import shown_incident
+from tui.screens.panels.claims import measure_claims
+from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
+from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery import screen as recovery
-from tui.screens.recovery.chart import cut_off_with
+from tui.screens.recovery.chart import split_side_note
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 from tui.status.text.event_log import cut_off_text
@@ -48,7 +48,7 @@ def test_replicas_are_counted_on_the_side_that_has_most_of_them() -> None:
 
 
 def test_forecast_names_the_side_that_it_applies_to() -> None:
-    due = forecasts(Scene(split(), AT))
+    due = upcoming_events(Scene(split(), AT))
     leaves = [figures(each.what) for each in due if each.left >= 0]
     assert leaves == [["n3", "n4", "n5", "76", "n1", "n2"]], "two of five rebuild nothing"
     assert due[-1].when == RECONNECTED
@@ -59,7 +59,7 @@ def test_hints_for_the_other_side_wait_for_reconnection() -> None:
     rows = dict(view.nodes)
     kept = view_at(KILLED + 3 * SECOND, story).nodes[N5].hints
     rows[N1] = replace(rows[N1], hints=kept)
-    due = forecasts(Scene(replace(view, nodes=rows), AT))
+    due = upcoming_events(Scene(replace(view, nodes=rows), AT))
     (kept_back,) = [each for each in due if figures(each.what)[:1] == ["n4"]]
     assert kept_back.when == RECONNECTED
 
@@ -67,7 +67,7 @@ def test_hints_for_the_other_side_wait_for_reconnection() -> None:
 @pytest.mark.wording
 def test_overview_and_matrix_report_the_same_split() -> None:
     scene = Scene(split(), AT)
-    (claim,) = (c for c in claims(scene) if c.text == "Nodes agree on membership")
+    (claim,) = (c for c in measure_claims(scene) if c.text == "Nodes agree on membership")
     assert (claim.mark, claim.figure) == ("no", "split, 2 sides: 3 | 2")
     lines = "\n".join(matrix.paint(scene, 120, 36).lines())
     assert "split: n3 n4 n5 | n1 n2" in lines
@@ -97,7 +97,7 @@ def test_forecast_without_a_split_names_no_side() -> None:
     view = view_at(KILLED + 3_200 * MS)
     judged = agreement(view, KILLED + 3_200 * MS)
     assert not judged.sides
-    due = forecasts(Scene(view, KILLED + 3_200 * MS))
+    due = upcoming_events(Scene(view, KILLED + 3_200 * MS))
     assert [figures(each.what)[0] for each in due if each.left >= 0] == ["n4"]
 
 
@@ -115,7 +115,7 @@ def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
         )
         for name, row in view.nodes.items()
     }
-    due = [each.when for each in forecasts(Scene(replace(view, nodes=rows), QUIET))]
+    due = [each.when for each in upcoming_events(Scene(replace(view, nodes=rows), QUIET))]
     assert due == [MOST_BACK]
 
 
@@ -124,15 +124,17 @@ def test_node_on_the_same_side_is_not_late_after_the_heal() -> None:
     scene, incident = Scene(view, AT), view.incidents[0]
     others = [other.subject for other in view.incidents[1:]]
     over = replace(incident.stage("dead"), ended=AT, overtaken=True)
-    assert figures(cut_off_with(scene, incident, over)) == others[:1]
-    assert not cut_off_with(scene, incident, replace(over, overtaken=False))
+    assert figures(split_side_note(scene, incident, over)) == others[:1]
+    assert not split_side_note(scene, incident, replace(over, overtaken=False))
 
 
 @pytest.mark.wording
 def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
     first, second = split().incidents
     over = replace(first.stage("dead"), ended=AT, overtaken=True)
-    assert cut_off_with(Scene(split(), AT), first, over) == f"{second.subject} was on the same side"
+    assert (
+        split_side_note(Scene(split(), AT), first, over) == f"{second.subject} was on the same side"
+    )
 
 
 def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:
@@ -141,14 +143,14 @@ def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:
     dead = replace(first.stage("dead"), ended=healed, witness=second.subject)
     stages = tuple(dead if stage.name == "dead" else stage for stage in first.stages)
     over = replace(first, stages=stages, ended=healed)
-    assert figures(cut_off_with(Scene(split(), healed), over, dead)) == [second.subject]
+    assert figures(split_side_note(Scene(split(), healed), over, dead)) == [second.subject]
     assert duration(dead.began - first.began) in summary(over, healed)
 
 
 def test_the_incident_that_ended_last_represents_a_healed_split() -> None:
     first, second = split().incidents
     incidents = (replace(first, ended=AT), replace(second, ended=AT - SECOND))
-    assert shown_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
+    assert displayed_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
 
 
 def test_the_node_screen_accounts_for_the_hints_of_every_target() -> None:

@@ -24,21 +24,21 @@ from tests.tui.status.diagnoses import figures
 from tests.tui.story import DEAD, busy_death, story, view_at
 from tests.tui.traced import accusation, operations, told, view
 from tui.fold.fold import fold
-from tui.status.stories.story import STEPS_MAX, Story, build_story, default_story, story_roots
+from tui.status.stories.story import STEPS_MAX, Story, build_story, default_trace, story_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
-    displayed_story,
+    displayed_trace,
     select_adjacent_step,
-    select_adjacent_story,
-    select_causal_step,
+    select_adjacent_trace,
+    select_cause_or_effect,
 )
 from tui.status.stories.story_text import (
     describe_step,
     hidden_messages_text,
     message_counts_text,
     step_label,
-    summarize_story,
-    title,
+    summarize_trace,
+    trace_title,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView
@@ -91,7 +91,7 @@ def test_missed_write_shows_the_lost_message_and_the_hint() -> None:
     assert lost
     kept = payloads(put, HintStored)
     assert [h.target for h in kept if isinstance(h, HintStored)] == [lost[0].to]
-    said = summarize_story(put)
+    said = summarize_trace(put)
     assert figures(said.text).count(lost[0].to) == 2, "as unresponsive and as the hint's target"
     assert said.tone == "warn"
 
@@ -105,7 +105,7 @@ def test_accusation_includes_the_probe_suspicions_and_gossip() -> None:
     learned = {s.fact.node for s in about.steps if isinstance(s.fact.payload, MemberChanged)
                and s.fact.payload.claim.state is MemberState.DEAD}  # fmt: skip
     assert len(learned) == 4
-    assert "4" in figures(summarize_story(about).text)
+    assert "4" in figures(summarize_trace(about).text)
 
 
 def test_missed_probe_causes_the_suspicion() -> None:
@@ -139,9 +139,9 @@ def test_wording_of_lost_messages_and_accusations() -> None:
     index = TraceIndex(seen.trace)
     put = operations(index, now)[-1]
     lost = next(arrow for arrow in put.arrows if arrow.lost)
-    assert f"{lost.to} didn't respond" in summarize_story(put).text
-    assert "keeps a hint for" in summarize_story(put).text
-    assert f"4 nodes marked {lost.to} as dead" in summarize_story(accusation(index, now)).text
+    assert f"{lost.to} didn't respond" in summarize_trace(put).text
+    assert "keeps a hint for" in summarize_trace(put).text
+    assert f"4 nodes marked {lost.to} as dead" in summarize_trace(accusation(index, now)).text
     root = next(f for f in story_roots(index, now) if isinstance(f.payload, OperationStarted))
     for after, phrase in ((10 * MS, "in flight"), (SECOND, "presumed lost (inferred)")):
         story = build_story(index, root, root.at + after)
@@ -153,7 +153,7 @@ def test_wording_of_lost_messages_and_accusations() -> None:
 
 def test_default_story_prefers_a_death_to_an_operation() -> None:
     seen, now = view()
-    first = default_story(TraceIndex(seen.trace), now)
+    first = default_trace(TraceIndex(seen.trace), now)
     assert first is not None
     assert first.subject == "accusation"
     quiet = [f for f in told()[0] if not isinstance(f.payload, MemberChanged | ProbeMissed)
@@ -161,7 +161,7 @@ def test_default_story_prefers_a_death_to_an_operation() -> None:
     calm = fold(
         ClusterView(), [f for f in quiet if type(f.payload).__name__ != "SuspicionConfirmed"]
     )
-    second = default_story(TraceIndex(calm.trace), now)
+    second = default_trace(TraceIndex(calm.trace), now)
     assert second is not None
     assert second.subject == "operation"
 
@@ -173,11 +173,11 @@ def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
     assert look.step == look.story.steps[0].id
     operation = operations(TraceIndex(seen.trace), now)[0]
     look = type(look)(operation, operation.root)
-    there = select_causal_step(seen, now, look, +1)
+    there = select_cause_or_effect(seen, now, look, +1)
     assert there.step != operation.root
-    assert select_causal_step(seen, now, there, -1).step == operation.root
+    assert select_cause_or_effect(seen, now, there, -1).step == operation.root
     assert (
-        select_causal_step(seen, now, look, -1).step == operation.root
+        select_cause_or_effect(seen, now, look, -1).step == operation.root
     )  # The step has no cause, so the selection stays.
 
 
@@ -199,11 +199,11 @@ def test_browsing_visits_every_story_and_stops_at_the_ends() -> None:
     assert len(roots) >= 4
     look = EMPTY_SELECTION
     for _ in roots:
-        look = select_adjacent_story(seen, now, look, -1)
+        look = select_adjacent_trace(seen, now, look, -1)
     visited: list[FactId | None] = []
     for _ in roots:
         visited.append(look.story.root if look.story else None)
-        look = select_adjacent_story(seen, now, look, +1)
+        look = select_adjacent_trace(seen, now, look, +1)
     assert visited == roots
     assert look.story is not None
     assert look.story.root == roots[-1]
@@ -212,8 +212,8 @@ def test_browsing_visits_every_story_and_stops_at_the_ends() -> None:
 def test_a_held_story_outlives_the_trace() -> None:
     seen, now = view()
     look = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert displayed_story(ClusterView(), now + 60 * SECOND, look) == look.story
-    assert displayed_story(ClusterView(), now, EMPTY_SELECTION) is None
+    assert displayed_trace(ClusterView(), now + 60 * SECOND, look) == look.story
+    assert displayed_trace(ClusterView(), now, EMPTY_SELECTION) is None
 
 
 # --- descriptions -------------------------------------------------------------------------------
@@ -224,11 +224,11 @@ def test_titles_and_counts_describe_the_story() -> None:
     seen, now = view()
     index = TraceIndex(seen.trace)
     first, second, *_ = operations(index, now)
-    assert title(first) == "put room:7/a1"
-    assert title(second) == "get room:7/a1"
+    assert trace_title(first) == "put room:7/a1"
+    assert trace_title(second) == "get room:7/a1"
     assert "write 2" in message_counts_text(first)
-    assert "stored it" in summarize_story(first).text
-    assert "responded" in summarize_story(second).text
+    assert "stored it" in summarize_trace(first).text
+    assert "responded" in summarize_trace(second).text
     assert isinstance(hidden_messages_text(index, first), str)
 
 
@@ -250,16 +250,18 @@ def test_trace_does_not_depend_on_batch_size(batch: int) -> None:
     folded = ClusterView()
     for start in range(0, len(facts), batch):
         folded = fold(folded, facts[start : start + batch])
-    told = list(TraceIndex(folded.trace).between(0, DEAD))
-    assert told == list(TraceIndex(view_at(DEAD).trace).between(0, DEAD))
+    told = list(TraceIndex(folded.trace).facts_between(0, DEAD))
+    assert told == list(TraceIndex(view_at(DEAD).trace).facts_between(0, DEAD))
     assert len(told) == len(TraceIndex(folded.trace)) > 100
 
 
 def test_time_range_query_matches_a_full_scan() -> None:
     index = TraceIndex(view_at(DEAD).trace)
-    every = list(index.between(0, DEAD))
+    every = list(index.facts_between(0, DEAD))
     for since, until in ((DEAD - SECOND, DEAD), (every[50].at, every[50].at), (0, every[0].at - 1)):
-        assert list(index.between(since, until)) == [f for f in every if since <= f.at <= until]
+        assert list(index.facts_between(since, until)) == [
+            f for f in every if since <= f.at <= until
+        ]
 
 
 @given(st.lists(st.integers(1, 700), max_size=12))
@@ -292,4 +294,4 @@ def test_a_story_is_bounded() -> None:
     seen, now = view()
     index = TraceIndex(seen.trace)
     assert all(len(each.steps) <= STEPS_MAX for each in operations(index, now))
-    assert NodeId("n1") in accusation(index, now).lanes
+    assert NodeId("n1") in accusation(index, now).participants

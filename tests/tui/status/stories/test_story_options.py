@@ -17,21 +17,21 @@ from tui.draw.axis import CutTimeAxis
 from tui.keys import SCREENS
 from tui.names import Action
 from tui.scene import Scene
-from tui.screens.chrome.footer import footer
+from tui.screens.chrome.footer import build_footer_parts
 from tui.screens.messages.screen import paint
-from tui.screens.messages.true_scale import lay_out_story, moment
+from tui.screens.messages.true_scale import lay_out_story, rounded_step_time
 from tui.status.stories.story import StoryTopic, build_story, concurrent_gossip, story_roots
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     ZOOM_LEAST,
     ZOOMS,
-    StorySelection,
-    displayed_story,
-    select_adjacent_story,
-    toggle_story_filter,
+    TraceSelection,
+    displayed_trace,
+    select_adjacent_trace,
+    toggle_trace_filter,
     undo_selection,
     visible_step_range,
-    zoom_in,
+    zoom_in_on_step,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import Simulated
@@ -39,22 +39,22 @@ from tui.view.model import Simulated
 
 def test_key_filter_skips_stories_of_other_keys() -> None:
     scene = put(0)
-    look = toggle_story_filter(scene.view, scene.now, scene.story_selection)
+    look = toggle_trace_filter(scene.view, scene.now, scene.story_selection)
     assert look.only == StoryTopic("operation", "room:7/a1")
     keys: set[str] = set()
     for _ in range(12):
-        look = select_adjacent_story(scene.view, scene.now, look, -1)
+        look = select_adjacent_trace(scene.view, scene.now, look, -1)
         assert look.story is not None
         keys.add(look.story.key)
     assert keys == {"room:7/a1"}
-    assert toggle_story_filter(scene.view, scene.now, look).only is None, (
+    assert toggle_trace_filter(scene.view, scene.now, look).only is None, (
         "the same key shows all again"
     )
 
 
 def test_node_filter_shows_only_its_suspicions() -> None:
     scene = death()
-    look = toggle_story_filter(scene.view, scene.now, EMPTY_SELECTION)
+    look = toggle_trace_filter(scene.view, scene.now, EMPTY_SELECTION)
     assert look.only == StoryTopic("accusation", NodeId("n5"))
     index = TraceIndex(scene.view.trace)
     about = [
@@ -68,7 +68,7 @@ def test_node_filter_shows_only_its_suspicions() -> None:
 @pytest.mark.wording
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
     scene = looked(death(), only=StoryTopic("operation", "nobody/wrote/this"))
-    assert displayed_story(scene.view, scene.now, scene.story_selection) is None
+    assert displayed_trace(scene.view, scene.now, scene.story_selection) is None
     said = text(paint(scene, 80, 24))
     assert "no story about nobody/wrote/this" in said
     assert "Press f to show all stories" in said
@@ -77,7 +77,7 @@ def test_filter_without_matches_explains_how_to_clear_it() -> None:
 @pytest.mark.wording
 def test_only_drawn_gossip_is_counted() -> None:
     scene = looked(death(), gossip=True, true_scale=True)
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
     near = concurrent_gossip(TraceIndex(scene.view.trace), story, scene.now)
     assert near, "the nodes gossiped meanwhile"
@@ -98,15 +98,15 @@ def test_vertical_layout_has_one_ordered_row_per_time() -> None:
     story = scene.story_selection.story
     assert story is not None
     picture = lay_out_story(scene, story, (0, 2), (120, 28))
-    rows = [picture.axis.column(moment(step)) for step in picture.steps]
+    rows = [picture.axis.column(rounded_step_time(step)) for step in picture.steps]
     assert rows == sorted(rows)
-    assert len(set(rows)) == len({moment(step) for step in picture.steps})
+    assert len(set(rows)) == len({rounded_step_time(step) for step in picture.steps})
     assert re.search(r"\+\d+\.\d \w", text(paint(scene, 120, 36)))
 
 
 def test_short_vertical_layout_includes_the_selected_step() -> None:
     scene = looked(death(), turned=True)
-    story = displayed_story(scene.view, scene.now, scene.story_selection)
+    story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
     for step in story.steps:
         near = looked(scene, story=story, step=step.id)
@@ -121,7 +121,7 @@ def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
     assert story is not None
     seen: list[int] = []
     for _ in range(ZOOMS):
-        look = zoom_in(scene.view, scene.now, look)
+        look = zoom_in_on_step(scene.view, scene.now, look)
         first, after = visible_step_range(story, look)
         assert (
             first
@@ -158,7 +158,7 @@ def test_story_paints_after_any_keys_at_any_size(
     pressed: list[Action], width: int, height: int
 ) -> None:
     seen, now = view()
-    selection = Selection(screen="flow", look=StorySelection())
+    selection = Selection(screen="flow", look=TraceSelection())
     for action in pressed:
         selection = replace(after_key(selection, action, seen, now), screen="flow")
     scene = Scene(seen, now, can_inject_faults=True, story_selection=selection.look)
@@ -172,6 +172,6 @@ def test_footer_keeps_help_and_quit_in_a_simulation() -> None:
         for width in (80, 100, 116, 120):
             for frozen in (False, True):
                 scene = replace(death(), simulated=world, frozen=frozen)
-                said = "".join(part for part, _, _ in footer(scene, screen, width))
+                said = "".join(part for part, _, _ in build_footer_parts(scene, screen, width))
                 assert len(said) <= width
                 assert re.search(r"\? \w+  q \w+$", said), (screen, width, said)

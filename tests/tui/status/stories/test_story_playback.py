@@ -10,29 +10,34 @@ from tests.tui.story import KILLED, split_story, view_at
 from tests.tui.traced import KEY, death, put, told, view
 from tui.fold.fold import fold
 from tui.names import Action
-from tui.status.stories.sequence import sequence_of
+from tui.status.stories.sequence import sequence_diagram_of
 from tui.status.stories.story import operation_kind
 from tui.status.stories.story_list import SPLIT, entry_id, story_entries
-from tui.status.stories.story_playback import NO_STORIES, PLAY_US, refresh_stories, rows_played
+from tui.status.stories.story_playback import (
+    NO_STORIES,
+    PLAY_US,
+    count_played_rows,
+    refresh_saved_traces,
+)
 from tui.status.stories.story_selection import (
     EMPTY_SELECTION,
     ROW_TARGET,
     STORY_TARGET,
-    StorySelection,
-    after_story_click,
-    after_story_key,
-    displayed_story,
+    TraceSelection,
+    apply_trace_click,
+    apply_trace_shortcut,
+    displayed_trace,
     keep_stories,
-    selected_row,
+    selected_row_index,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView, TimelineMark
 from tui.view.trace import Trace
 
 
-def press(look: StorySelection, *actions: Action) -> StorySelection:
+def press(look: TraceSelection, *actions: Action) -> TraceSelection:
     for action in actions:
-        after = after_story_key(look, action, *view())
+        after = apply_trace_shortcut(look, action, *view())
         assert after is not None
         look = after
     return look
@@ -47,8 +52,10 @@ def before_the_failure() -> tuple[ClusterView, int]:
 
 def test_own_operations_and_the_failure_outlive_the_trace() -> None:
     seen, now = view()
-    kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
-    later = refresh_stories(kept, replace(seen, trace=Trace()), now + 60 * SECOND, KEY.decode())
+    kept = refresh_saved_traces(NO_STORIES, seen, now, KEY.decode())
+    later = refresh_saved_traces(
+        kept, replace(seen, trace=Trace()), now + 60 * SECOND, KEY.decode()
+    )
     assert [operation_kind(story) for story in later.user_operations] == ["get", "put"]
     assert later.detection is not None
     assert later.first_hint is not None
@@ -61,19 +68,19 @@ def test_own_operations_and_the_failure_outlive_the_trace() -> None:
 def test_story_plays_to_its_end_after_the_trace_has_dropped_it() -> None:
     seen, now = before_the_failure()
     seen = replace(seen, marks=())
-    kept = refresh_stories(replace(NO_STORIES, at=now - SECOND), seen, now, "")
+    kept = refresh_saved_traces(replace(NO_STORIES, at=now - SECOND), seen, now, "")
     assert kept.playing is not None
     assert operation_kind(kept.playing) == "put"
     expired = replace(seen, trace=Trace())
-    assert refresh_stories(kept, expired, now + PLAY_US - 1, "").playing is kept.playing
-    assert refresh_stories(kept, expired, now + 2 * PLAY_US, "").playing is None
+    assert refresh_saved_traces(kept, expired, now + PLAY_US - 1, "").playing is kept.playing
+    assert refresh_saved_traces(kept, expired, now + 2 * PLAY_US, "").playing is None
 
 
 def test_facts_that_arrive_while_the_clock_stands_still_are_found() -> None:
     seen, now = view()
-    empty = refresh_stories(NO_STORIES, ClusterView(), now, "")
+    empty = refresh_saved_traces(NO_STORIES, ClusterView(), now, "")
     assert empty.playing is None
-    kept = refresh_stories(empty, seen, now, "")
+    kept = refresh_saved_traces(empty, seen, now, "")
     assert kept.playing is not None
     assert kept.detection is not None
 
@@ -82,17 +89,17 @@ def test_fast_simulation_plays_a_story_in_the_same_real_time() -> None:
     seen, now = before_the_failure()
     start = replace(NO_STORIES, at=now - SECOND)
     for speed in (1, 10):
-        kept = refresh_stories(start, seen, now, "", speed)
-        assert rows_played(kept, now + 2 * SECOND * speed) == 4
+        kept = refresh_saved_traces(start, seen, now, "", speed)
+        assert count_played_rows(kept, now + 2 * SECOND * speed) == 4
 
 
 def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
     seen, now = before_the_failure()
     seen = replace(seen, marks=())
-    kept = refresh_stories(NO_STORIES, seen, now, KEY.decode())
+    kept = refresh_saved_traces(NO_STORIES, seen, now, KEY.decode())
     assert kept.playing is kept.user_operations[-1]
     failed = replace(seen, marks=(TimelineMark(now, "n3 killed", "fault"),), trace=Trace())
-    assert refresh_stories(kept, failed, now + 2 * SECOND, KEY.decode()).playing is None
+    assert refresh_saved_traces(kept, failed, now + 2 * SECOND, KEY.decode()).playing is None
 
 
 def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
@@ -101,7 +108,7 @@ def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
     look = keep_stories(look, seen, now, KEY.decode())
     entries = story_entries(TraceIndex(seen.trace), look.kept, now, None)
     stories = [
-        displayed_story(seen, now, look),
+        displayed_trace(seen, now, look),
         look.kept.playing,
         *(e.story for e in entries if e.story),
     ]
@@ -111,11 +118,11 @@ def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
 def test_down_visits_every_row_and_holds_the_story() -> None:
     look = put(0).story_selection
     assert look.story is not None
-    diagram = sequence_of(look.story, view()[0])
-    visited = [selected_row(diagram, look := press(look, "next_node")) for _ in diagram.rows]
+    diagram = sequence_diagram_of(look.story, view()[0])
+    visited = [selected_row_index(diagram, look := press(look, "next_node")) for _ in diagram.rows]
     assert visited == list(range(len(diagram.rows)))
     assert (
-        displayed_story(ClusterView(), view()[1] + 60 * SECOND, look)
+        displayed_trace(ClusterView(), view()[1] + 60 * SECOND, look)
         == put(0).story_selection.story
     )
 
@@ -142,27 +149,27 @@ def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
 
 def test_clicks_select_a_story_and_a_step() -> None:
     seen, now = view()
-    look = after_story_click(
+    look = apply_trace_click(
         keep_stories(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
     )
     assert look is not None
     assert look.story is not None
     assert operation_kind(look.story) == "get"
-    clicked = after_story_click(look, f"{ROW_TARGET}2", seen)
+    clicked = apply_trace_click(look, f"{ROW_TARGET}2", seen)
     assert clicked is not None
-    assert selected_row(sequence_of(look.story, seen), clicked) == 2
-    assert after_story_click(look, "n1", seen) is None
+    assert selected_row_index(sequence_diagram_of(look.story, seen), clicked) == 2
+    assert apply_trace_click(look, "n1", seen) is None
 
 
 def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:
     now = split_story()[-1].at
-    earlier = refresh_stories(NO_STORIES, *view(), "")
+    earlier = refresh_saved_traces(NO_STORIES, *view(), "")
     assert earlier.detection is not None
     assert not earlier.split_at
     kept = replace(earlier, at=KILLED)
     subjects: set[str] = set()
     for at in range(KILLED + 2 * SECOND, now, SECOND):
-        kept = refresh_stories(kept, view_at(at, split_story), at, "")
+        kept = refresh_saved_traces(kept, view_at(at, split_story), at, "")
         if kept.split_at and kept.detection is not None:
             subjects.add(kept.detection.about)
     assert len(subjects) == 1

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.values.members import NodeId
-from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, highlights, merge_lines
+from tui.status.text.event_rows import HIGHLIGHT_US, MERGE_US, merge_lines, most_informative_rows
 from tui.view.model import LAB, EventLine
 
 NODES = [NodeId(f"n{number}") for number in range(1, 6)]
@@ -74,7 +74,7 @@ def test_an_important_row_displaces_newer_rows_only_while_it_is_recent() -> None
     dead = line(0, "n1", "dead", "n3")
     for at, kind in ((HIGHLIGHT_US, "dead"), (HIGHLIGHT_US + 1, "probe")):
         rows = merge_lines([dead, line(at, "n1", "probe", "n2")], NODES)
-        assert [row.kind for row in highlights(rows, 1)] == [kind]
+        assert [row.kind for row in most_informative_rows(rows, 1)] == [kind]
 
 
 @pytest.mark.wording

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.config import MS, SECOND
 from cluster.facts import Fact
 from cluster.sim.interactive.commands import ManualFault, Play, Setup
@@ -45,7 +45,7 @@ def back_with_hints() -> Teller:
 def booked(facts: tuple[Fact, ...]) -> IncidentLog:
     book = IncidentLog()
     for fact in facts:
-        book = advance(book, fact)
+        book = update_incident_log(book, fact)
     return book
 
 

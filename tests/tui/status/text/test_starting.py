@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.analysis.incidents.log import IncidentLog, advance
+from cluster.analysis.incidents.log import IncidentLog, update_incident_log
 from cluster.facts import FaultHealed, NodeStarted, ProcessObserved
 from cluster.values.members import Address, MemberState
 from tests.tui.story import KILLED, MS, N4, SECOND, STARTED, Teller, fall, mourn, opening
@@ -22,7 +22,7 @@ def test_return_is_measured_from_the_first_report_of_the_new_process() -> None:
     teller.beat(STARTED, STARTED + 4 * SECOND)
     book = IncidentLog()
     for fact in teller.sorted():
-        book = advance(book, fact)
+        book = update_incident_log(book, fact)
     (launched,) = book.incidents
     assert not launched.stage("back").began
     assert launched.stage("back").wait_code == "first-report"
@@ -36,6 +36,6 @@ def test_return_is_measured_from_the_first_report_of_the_new_process() -> None:
     word = min(f.at for f in teller.facts[before:] if isinstance(f.payload, NodeStarted))
     book = IncidentLog()
     for fact in teller.sorted():
-        book = advance(book, fact)
+        book = update_incident_log(book, fact)
     back = book.incidents[0].stage("back")
     assert (back.began, back.ended - back.began) == (word, SPOKE + 291 * MS - word)

@@ -131,7 +131,7 @@ def port_advice(node: str) -> str:
     return f"if the node runs without epmd (-erl_epmd_port), specify it as {name}@{host}:PORT"
 
 
-def epmd_port(text: str) -> int:
+def parse_epmd_port(text: str) -> int:
     """Return the port of the Erlang port mapper (epmd).
 
     The value comes from `text`. If that is empty, it comes from `ERL_EPMD_PORT`, and otherwise the
@@ -144,7 +144,7 @@ def epmd_port(text: str) -> int:
     return int(value)
 
 
-def epmd_request(name: str) -> bytes:
+def encode_port_request(name: str) -> bytes:
     raw = name.encode()
     return pack(">HB", len(raw) + 1, PORT_PLEASE2_REQ) + raw
 
@@ -197,7 +197,7 @@ def parse_names_response(raw: bytes, host: str) -> frozenset[str]:
     return frozenset(name for name in names if NODE.match(name))
 
 
-async def registrations_at(host: str, epmd: int) -> bytes:
+async def fetch_epmd_names(host: str, epmd: int) -> bytes:
     """Return the raw list of node names and ports from the port mapper (epmd) on `host`. Return
     empty bytes if it doesn't respond.
     """
@@ -226,11 +226,11 @@ async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
     return raw
 
 
-async def port_of(node: str, epmd: int) -> int:
+async def query_node_port(node: str, epmd: int) -> int:
     """Look up a node's port in its host's port mapper. Raises ErlangError if the lookup fails."""
     name, _, host = node.partition("@")
     try:
-        raw = await _query_epmd(host, epmd, epmd_request(name))
+        raw = await _query_epmd(host, epmd, encode_port_request(name))
     except (OSError, UnicodeError) as error:
         error_text = reason(error)
         refused = isinstance(error, ConnectionRefusedError)
@@ -250,7 +250,7 @@ def not_found(node: str, cause: str, kind: PollErrorKind, advice: str = "") -> E
     return ErlangError(f"{cause}, so {node} cannot be located{advice}", kind, short=cause)
 
 
-def epmd_timeout(node: str, epmd: int) -> ErlangError:
+def epmd_timeout_error(node: str, epmd: int) -> ErlangError:
     """Return the error for a port mapper that doesn't respond."""
     address = format_address(node.partition("@")[2], epmd)
     cause = f"no port mapper (epmd) responds at {address} (timed out)"
@@ -279,7 +279,7 @@ cookie.
 """
 
 
-def cookie(file: str) -> str:
+def load_cookie(file: str) -> str:
     """Return the Erlang cookie, which is read from `file`.
 
     The name `-` means standard input, and an empty name means Erlang's default locations. Raises

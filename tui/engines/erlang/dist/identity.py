@@ -25,7 +25,7 @@ CREATIONS: Final = (4, 1 << 31)
 """Range of the creation number, which distinguishes connections that use the same name."""
 
 
-def caller_names(rng: Random, host: str) -> Iterator[CallerIdentity]:
+def cycle_caller_identities(rng: Random, host: str) -> Iterator[CallerIdentity]:
     """Yield client identities by cycling through the pool of node names for `host`. Each identity
     has a new creation number.
 

@@ -10,14 +10,14 @@ import asyncio
 from collections.abc import Iterable, Iterator, Mapping, Set
 
 from cluster.values.members import NodeId
-from tui.engines.erlang.dist.handshake import parse_names_response, registrations_at
+from tui.engines.erlang.dist.handshake import fetch_epmd_names, parse_names_response
 from tui.engines.erlang.dist.transport import host_of
 
 
 async def query_port_mappers(hosts: Iterable[str], epmd: int) -> dict[str, bytes]:
     """Return the response of each host's port mapper to a request for all names."""
     hosts = list(hosts)
-    responses = await asyncio.gather(*(registrations_at(host, epmd) for host in hosts))
+    responses = await asyncio.gather(*(fetch_epmd_names(host, epmd) for host in hosts))
     return dict(zip(hosts, responses, strict=True))
 
 
@@ -37,11 +37,11 @@ def registered_nodes(responses: Mapping[str, bytes], known: Set[NodeId]) -> froz
         node
         for response, hosts in machines.items()
         for name in parse_names_response(response, hosts[0])
-        for node in _real_names(name.partition("@")[0], hosts, known, elsewhere)
+        for node in _resolve_node_names(name.partition("@")[0], hosts, known, elsewhere)
     )
 
 
-def _real_names(
+def _resolve_node_names(
     name: str, hosts: list[str], known: Set[NodeId], elsewhere: Set[NodeId]
 ) -> Iterator[NodeId]:
     """Yield the node names that correspond to the registered name `name` on a machine whose host

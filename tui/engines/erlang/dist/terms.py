@@ -136,12 +136,12 @@ def _write(term: Term, parts: list[bytes]) -> None:
         case Opaque():
             parts.append(term.raw)
         case Pid() | Port() | ErlangRef():
-            _write_identity(term, parts)
+            _append_identifier(term, parts)
         case tuple() | list() | Improper() | Map() | ErlangRecord():
-            _write_parts(term, parts)
+            _append_compound_term(term, parts)
 
 
-def _write_parts(term: Parts, parts: list[bytes]) -> None:
+def _append_compound_term(term: Parts, parts: list[bytes]) -> None:
     inner: list[Term] = []
     end: Term | None = None
     match term:
@@ -170,7 +170,7 @@ def _write_parts(term: Parts, parts: list[bytes]) -> None:
         _write(end, parts)
 
 
-def _write_identity(term: Pid | Port | ErlangRef, parts: list[bytes]) -> None:
+def _append_identifier(term: Pid | Port | ErlangRef, parts: list[bytes]) -> None:
     match term:
         case Pid():
             tail = pack(">III", term.id, term.serial, term.creation)
@@ -219,21 +219,21 @@ FLOAT: Final = Layout(">d")
 FLOAT_TEXT: Final = 31
 
 
-def decode_term(data: bytes, at: int = 0) -> tuple[Term, int]:
-    """Decode the term at offset `at`, and return it with its end offset. Raises TermError if it is
+def decode_term(data: bytes, offset: int = 0) -> tuple[Term, int]:
+    """Decode the term at offset `offset`, and return it with its end offset. Raises TermError if it is
     invalid.
     """
-    reader = TermReader(data, at)
+    reader = TermReader(data, offset)
     if reader.byte() != VERSION:
         raise TermError("the Erlang term has no version byte")
     return reader.term(0), reader.at
 
 
-def decode_pair_head(data: bytes, at: int = 0) -> Term:
+def decode_pair_head(data: bytes, offset: int = 0) -> Term:
     """Decode the first element of a 2-tuple without reading the second. Raises TermError if the
     term is not a 2-tuple.
     """
-    reader = TermReader(data, at)
+    reader = TermReader(data, offset)
     if reader.take(3) != bytes((VERSION, 104, 2)):
         raise TermError("a term that is not a 2-tuple")
     return reader.term(1)
@@ -322,7 +322,7 @@ class TermReader:
         fields = tuple(self.atom() for _ in range(count))
         return ErlangRecord(module, name, fields, tuple(self.read_terms(count, depth)), flags)
 
-    def integer(self, size: int) -> int:
+    def read_big_integer(self, size: int) -> int:
         """Read a big integer, which is a sign byte followed by `size` little-endian bytes."""
         if size > INTEGER_BYTES_MAX:
             raise TermError("an oversized integer")
@@ -335,7 +335,7 @@ class TermReader:
         value: float = FLOAT.unpack(self.take(8))[0]
         return _require_finite(value)
 
-    def float_text(self) -> float:
+    def read_text_float(self) -> float:
         """Read a float in the legacy text format."""
         text = self.take(FLOAT_TEXT).partition(b"\0")[0]
         try:
@@ -343,7 +343,7 @@ class TermReader:
         except ValueError:
             raise TermError("an invalid float") from None
 
-    def bits(self) -> Bits:
+    def read_bit_string(self) -> Bits:
         """Read a bit string, which is a binary with a partial last byte."""
         size = self.number(U32)
         last = self.byte()
@@ -351,7 +351,7 @@ class TermReader:
             raise TermError("the bit string is invalid")
         return Bits(self.take(size), last)
 
-    def reference(self, words: int, creation: Layout) -> ErlangRef:
+    def read_reference(self, words: int, creation: Layout) -> ErlangRef:
         """Read a reference, which consists of a node, a creation number and `words` ID words."""
         if not 1 <= words <= REF_WORDS_MAX:
             raise TermError("the reference has an unsupported length")
@@ -369,7 +369,7 @@ class TermReader:
         node, id_, serial = self.atom(), self.number(U32), self.number(U32)
         return Pid(node, id_, serial, self.byte() if creation is U8 else self.number(creation))
 
-    def function(self) -> Opaque:
+    def read_closure(self) -> Opaque:
         """Read a closure as opaque bytes. Its leading size field includes the field itself."""
         start = self.at
         size = self.number(U32)
@@ -378,7 +378,7 @@ class TermReader:
         self.take(size - U32.size)
         return Opaque(b"p" + self.data[start : self.at])
 
-    def export(self) -> Opaque:
+    def read_external_fun(self) -> Opaque:
         """Read an external function (`fun Module:Name/Arity`) as opaque bytes."""
         start = self.at
         self.atom()
@@ -394,13 +394,13 @@ Read = Callable[[TermReader, int], Term]
 KINDS: Final[dict[int, Read]] = {
     67: lambda r, depth: r.record(depth),
     70: lambda r, _: r.binary_float(),
-    77: lambda r, _: r.bits(),
+    77: lambda r, _: r.read_bit_string(),
     88: lambda r, _: r.pid(U32),
     89: lambda r, _: r.port(U32, U32),
-    90: lambda r, _: r.reference(r.number(U16), U32),
+    90: lambda r, _: r.read_reference(r.number(U16), U32),
     97: lambda r, _: r.byte(),
     98: lambda r, _: r.number(I32),
-    99: lambda r, _: r.float_text(),
+    99: lambda r, _: r.read_text_float(),
     100: lambda r, _: r.decode_atom(r.take(r.number(U16)), "latin-1"),
     102: lambda r, _: r.port(U32, U8),
     103: lambda r, _: r.pid(U8),
@@ -410,11 +410,11 @@ KINDS: Final[dict[int, Read]] = {
     107: lambda r, _: list(r.take(r.number(U16))),
     108: lambda r, depth: r.read_list(depth),
     109: lambda r, _: r.take(r.number(U32)),
-    110: lambda r, _: r.integer(r.byte()),
-    111: lambda r, _: r.integer(r.number(U32)),
-    112: lambda r, _: r.function(),
-    113: lambda r, _: r.export(),
-    114: lambda r, _: r.reference(r.number(U16), U8),
+    110: lambda r, _: r.read_big_integer(r.byte()),
+    111: lambda r, _: r.read_big_integer(r.number(U32)),
+    112: lambda r, _: r.read_closure(),
+    113: lambda r, _: r.read_external_fun(),
+    114: lambda r, _: r.read_reference(r.number(U16), U8),
     115: lambda r, _: r.decode_atom(r.take(r.byte()), "latin-1"),
     116: lambda r, depth: r.read_map(depth),
     118: lambda r, _: r.decode_atom(r.take(r.number(U16))),

@@ -25,13 +25,13 @@ _CERTIFICATE_REJECTED: Final = frozenset(
 _SPECIFY_CERTIFICATE: Final = "with ?cert=FILE&key=FILE"
 
 
-def tls_required(node: str) -> PersistentError:
+def tls_required_error(node: str) -> PersistentError:
     """Return the error for a node that responded to an unencrypted connection with a TLS alert."""
     cause = f"{node} uses TLS distribution (-proto_dist inet_tls)"
     return _error(cause, "use the scheme erlangs://, and specify its CA with ?cacert=FILE")
 
 
-def tls_failure(node: str, error: ssl.SSLError) -> PersistentError:
+def tls_handshake_error(node: str, error: ssl.SSLError) -> PersistentError:
     """Return the error for a failed TLS handshake."""
     if isinstance(error, ssl.SSLCertVerificationError):
         if error.verify_code in _HOST_MISMATCHES:

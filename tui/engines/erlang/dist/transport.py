@@ -41,7 +41,7 @@ class Transport(Struct, frozen=True):
         """
         return self.ports.get(node, self.shared_port)
 
-    def likely_port(self, node: str) -> int:
+    def guess_port(self, node: str) -> int:
         """Guess the distribution port of a node that has no specified port. Return 0 if there is no
         candidate.
 
@@ -60,7 +60,7 @@ def host_of(node: str) -> str:
     return node.partition("@")[2]
 
 
-def parse_nodes(text: str) -> dict[NodeId, int]:
+def parse_node_ports(text: str) -> dict[NodeId, int]:
     """Parse `NAME@HOST[:PORT],...` into node names and their ports, with 0 for a missing port.
 
     An IPv6 address needs brackets only if a port follows it. Raises ValueError for an invalid entry.

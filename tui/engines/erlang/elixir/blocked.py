@@ -21,12 +21,12 @@ from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
 from tui.engines.erlang.elixir.remote import Remote
 from tui.engines.erlang.readers.processes import (
-    function_text,
+    format_mfa,
+    get_registered_name,
     parse_property_list,
-    registered,
     resolve_initial_call,
 )
-from tui.engines.erlang.replies import items, pids
+from tui.engines.erlang.replies import as_pids, items
 from tui.engines.erlang.rpc.programs import DESCRIBED, MONITORS
 
 IN_CALL: Final = (Atom("gen"), Atom("do_call"), 4)
@@ -57,7 +57,7 @@ class BlockedProcess(Struct, frozen=True):
     child_label: str = ""
 
 
-class _Suspect(NamedTuple):
+class _BlockedCandidate(NamedTuple):
     process: Pid
     is_supervisor: bool
     function: Term
@@ -71,7 +71,7 @@ class _Suspect(NamedTuple):
                 return False
 
 
-class BlockedReader:
+class BlockedProcessReader:
     """A reader that detects blocked server processes on one node. Each instance is used for a
     single connection.
     """
@@ -88,13 +88,13 @@ class BlockedReader:
     async def read(self) -> None:
         """Scan the node's processes, and update `blocked`."""
         (rows,) = await self._remote.lists(SUSPECTS, 1)
-        suspects = {suspect.process: suspect for suspect in _parse_suspects(rows)}
+        suspects = {suspect.process: suspect for suspect in _parse_blocked_candidates(rows)}
         calls = await self._read_queued_calls([*suspects])
         starting = [pid for pid, suspect in suspects.items() if suspect.is_starting_child]
         # Listing links pauses a large supervisor, so it is done only from the second read on.
         children = await self._read_newest_children([p for p in starting if p in self._pending])
         calling = [pid for pid in calls if suspects[pid].function == IN_CALL]
-        monitored = await self._read_monitored(calling)
+        monitored = await self._read_monitor_targets(calling)
         work: dict[Pid, object] = {
             pid: (tags[0], [children.get(p) for p in starting if p in monitored.get(pid, ())])
             for pid, tags in calls.items()
@@ -112,9 +112,9 @@ class BlockedReader:
                 pid,
                 *labels[pid],
                 is_supervisor=suspects[pid].is_supervisor,
-                function=function_text(suspects[pid].function),
+                function=format_mfa(suspects[pid].function),
                 blocked_s=now - previous[pid][1],
-                callers=tuple(pids([tag[0] for tag in calls.get(pid, ())])),
+                callers=tuple(as_pids([tag[0] for tag in calls.get(pid, ())])),
                 monitored=monitored.get(pid, ()),
                 child=(child := children.get(pid)),
                 child_label=labels[child][1] if child in labels else "",
@@ -132,7 +132,7 @@ class BlockedReader:
         short, mailboxes = await self._remote.lists(QUEUED_CALLS, 2, Servers=[*servers])
         return {
             process: tags
-            for process, mailbox in zip(pids(short), mailboxes, strict=False)
+            for process, mailbox in zip(as_pids(short), mailboxes, strict=False)
             if process in servers
             if (tags := [tag for tag in items(mailbox) if isinstance(tag, tuple) and tag])
         }
@@ -147,7 +147,7 @@ class BlockedReader:
             if isinstance(child, Pid) and child.node == supervisor.node
         }
 
-    async def _read_monitored(self, callers: list[Pid]) -> dict[Pid, tuple[Target, ...]]:
+    async def _read_monitor_targets(self, callers: list[Pid]) -> dict[Pid, tuple[Target, ...]]:
         if not callers:
             return {}
         (monitors,) = await self._remote.lists(MONITORS, 1, Some=[*callers])
@@ -165,17 +165,17 @@ class BlockedReader:
         for process, info, initial_call in zip(processes, infos, initial_calls, strict=False):
             if isinstance(info, list):
                 properties = parse_property_list(info)
-                name = registered(properties)
-                function = function_text(resolve_initial_call(properties, initial_call))
+                name = get_registered_name(properties)
+                function = format_mfa(resolve_initial_call(properties, initial_call))
                 labels[process] = name, name or function
         return labels
 
 
-def _parse_suspects(rows: list[Term]) -> Iterator[_Suspect]:
+def _parse_blocked_candidates(rows: list[Term]) -> Iterator[_BlockedCandidate]:
     for row in rows:
         match row:
             case ((module, _, _), Pid() as process, tuple() as function):
-                yield _Suspect(process, module == "supervisor", function)
+                yield _BlockedCandidate(process, module == "supervisor", function)
             case _:
                 pass
 

@@ -97,7 +97,7 @@ class HordeState(Struct, frozen=True):
         )
 
 
-def candidate_names(registered: Set[str]) -> list[Atom]:
+def possible_horde_names(registered: Set[str]) -> list[Atom]:
     """Return the registered names that follow the naming convention of Horde."""
     return [Atom(name) for name in sorted(registered) if f"{name}.Crdt" in registered]
 
@@ -106,14 +106,14 @@ async def find_instances(remote: Remote, node: NodeId, registered: Set[str]) -> 
     """Return the Horde registries and supervisors among the registered names. The returned states
     don't include member lists.
     """
-    names = candidate_names(registered)[:INSTANCES_MAX]
-    pids = await remote.requests([calls.whereis(name) for name in names])
+    names = possible_horde_names(registered)[:INSTANCES_MAX]
+    pids = await remote.send_calls([calls.whereis(name) for name in names])
     local = {
         name: process
         for name, process in zip(names, pids, strict=True)
         if isinstance(process, Pid) and process.node == node
     }
-    initial_calls = await remote.requests([calls.initial_call_of(pid) for pid in local.values()])
+    initial_calls = await remote.send_calls([calls.initial_call_of(pid) for pid in local.values()])
     return [
         HordeState(name, process, initial_call == REGISTRY, _has_node_listener(name, registered))
         for (name, process), initial_call in zip(local.items(), initial_calls, strict=True)
@@ -141,7 +141,7 @@ class HordeReader:
     async def read(self) -> None:
         """Update `state`. Raises UnreadableError if the members can't be read."""
         if self.state.responds or await self._may_retry():
-            await self._read_server()
+            await self._read_server_state()
         if not self.state.responds:
             raise UnreadableError("the server does not respond")
         if self.state.members is None:
@@ -158,11 +158,11 @@ class HordeReader:
             case _:
                 return 0
 
-    async def _read_server(self) -> None:
+    async def _read_server_state(self) -> None:
         state, started = self.state, self._clock()
-        requests = [calls.horde_members(state.name)]
+        requests = [calls.horde_members_call(state.name)]
         if not state.is_registry:
-            requests.append(calls.horde_children(state.name))
+            requests.append(calls.horde_child_count_call(state.name))
         responses = await asyncio.gather(
             *map(self._remote.request, requests), return_exceptions=True
         )
@@ -184,10 +184,10 @@ class HordeReader:
             state = replace(state, children=active if isinstance(active, int) else NOT_REPORTED)
             # Without the statuses, the checks treat every connected member as alive.
             with suppress(UnreadableError):
-                state = await self._with_statuses(state, members)
+                state = await self._with_member_statuses(state, members)
         self.state = state
 
-    async def _with_statuses(
+    async def _with_member_statuses(
         self, state: HordeState, members: Mapping[HordeMember, str]
     ) -> HordeState:
         results = await self._remote.evaluate(HORDE_STATUSES, Server=state.process)

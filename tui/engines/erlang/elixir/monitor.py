@@ -31,13 +31,13 @@ URGENT_S: Final = 15.0
 """Seconds for which the reads stay urgent after a node connects or disconnects."""
 
 
-class _Node(NamedTuple):
+class _MonitoredNode(NamedTuple):
     member: ErlangNode
     connection: int
     reader: ApplicationReader
 
     @property
-    def listing(self) -> ConnectedNodes:
+    def connected_nodes(self) -> ConnectedNodes:
         return self.member.listing or ConnectedNodes(frozenset())
 
 
@@ -48,7 +48,7 @@ class ApplicationMonitor:
 
     def __init__(self, clock: Callable[[], float]) -> None:
         self._clock = clock
-        self._nodes: dict[NodeId, _Node] = {}
+        self._nodes: dict[NodeId, _MonitoredNode] = {}
         self._checker = ApplicationHealthChecker()
         self._connections: dict[NodeId, frozenset[NodeId]] = {}
         self._urgent_until = 0.0
@@ -57,12 +57,14 @@ class ApplicationMonitor:
     async def refresh(self, members: Iterable[ErlangNode]) -> None:
         """Start the reads that are due, wait briefly for them, and update each node's details."""
         wait_s = WAIT_S if self._nodes else FIRST_WAIT_S
-        await self._follow([m for m in members if m.listing is not None and not m.error_message])
-        connections = {name: node.listing.nodes for name, node in self._nodes.items()}
+        await self._sync_readers(
+            [m for m in members if m.listing is not None and not m.error_message]
+        )
+        connections = {name: node.connected_nodes.nodes for name, node in self._nodes.items()}
         if self._connections and connections != self._connections:
             self._urgent_until = self._clock() + URGENT_S
         self._connections = connections
-        self._share_called_names()
+        self._collect_callee_names()
         deadline = self._clock() + wait_s
         # The first round finds the libraries, and the second round reads them.
         for _ in range(2):
@@ -71,7 +73,7 @@ class ApplicationMonitor:
                 task
                 for node in self._nodes.values()
                 for task in node.reader.start_reads(
-                    node.listing.nodes, node.member.responses.processes, urgent=urgent
+                    node.connected_nodes.nodes, node.member.responses.processes, urgent=urgent
                 )
             ]
             if tasks:
@@ -86,7 +88,7 @@ class ApplicationMonitor:
                 pubsubs=tuple(reader.pubsubs),
             )
 
-    def _share_called_names(self) -> None:
+    def _collect_callee_names(self) -> None:
         """Collect the registered names that blocked servers on any node are calling. Pass each name
         to the reader for the node that hosts it.
         """
@@ -96,7 +98,7 @@ class ApplicationMonitor:
         for name, node in self._nodes.items():
             node.reader.called_names = frozenset(called for called, host in named if host == name)
 
-    async def _follow(self, members: list[ErlangNode]) -> None:
+    async def _sync_readers(self, members: list[ErlangNode]) -> None:
         """Ensure that each given node has one reader for its current connection, and close all
         other readers.
         """
@@ -107,26 +109,26 @@ class ApplicationMonitor:
         for name in current.keys() - self._nodes.keys():
             member = current[name]
             reader = ApplicationReader(name, Remote(member.call), self._clock)
-            self._nodes[name] = _Node(member, member.connection, reader)
+            self._nodes[name] = _MonitoredNode(member, member.connection, reader)
 
     async def close(self) -> None:
-        await self._follow([])
+        await self._sync_readers([])
 
-    def complete(self, poll: Poll, reported: Set[NodeId]) -> Poll:
+    def with_application_state(self, poll: Poll, reported: Set[NodeId]) -> Poll:
         """Return a copy of `poll` that also contains the application's state and findings.
 
         `reported` contains the nodes that `poll` already reports when they are absent.
         """
-        states = {name: _state_of(node, poll.at) for name, node in self._nodes.items()}
+        states = {name: _application_state_of(node, poll.at) for name, node in self._nodes.items()}
         findings, self._is_confirming = self._checker.check(states, reported, poll.at)
         is_pending = self._is_confirming or any(
             node.reader.is_first_read_running
-            or (node.reader.is_measuring and not states[name].is_changing)
+            or (node.reader.is_timing_blocked_server and not states[name].is_changing)
             for name, node in self._nodes.items()
         )
         return replace(
             poll,
-            rows={name: self._complete_row(row) for name, row in poll.rows.items()},
+            rows={name: self._with_application_details(row) for name, row in poll.rows.items()},
             findings=tuple(sorted((*poll.findings, *findings), key=lambda entry: not entry.alarm)),
             unsettled=poll.unsettled or is_pending,
             measuring=poll.measuring or is_pending,
@@ -134,11 +136,11 @@ class ApplicationMonitor:
             skipped_checks=(*poll.skipped_checks, *self._skipped_checks()),
         )
 
-    def _complete_row(self, row: PolledNode) -> PolledNode:
+    def _with_application_details(self, row: PolledNode) -> PolledNode:
         if row.name not in self._nodes:
             return row
         node = self._nodes[row.name]
-        reader, reachable = node.reader, node.listing.nodes | {row.name}
+        reader, reachable = node.reader, node.connected_nodes.nodes | {row.name}
         hordes = [
             horde.group_view(reachable) for horde in reader.hordes if horde.members is not None
         ]
@@ -165,12 +167,12 @@ class ApplicationMonitor:
         return tuple(SkippedCheck(*check, tuple(nodes)) for check, nodes in nodes_by_check.items())
 
 
-def _state_of(node: _Node, at: int) -> ApplicationState:
+def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
     reader, answers = node.reader, node.member.responses
     return ApplicationState(
-        connected=node.listing.nodes,
-        hidden=node.listing.hidden,
-        connects_all=node.listing.connects_all,
+        connected=node.connected_nodes.nodes,
+        hidden=node.connected_nodes.hidden,
+        connects_all=node.connected_nodes.connects_all,
         applications=frozenset(answers.applications),
         is_changing=reader.is_stopping or bool(answers.application_states.starting),
         is_new=at - answers.started_at < READY_US,

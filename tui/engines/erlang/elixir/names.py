@@ -17,7 +17,7 @@ from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, Pid
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote
 from tui.engines.erlang.elixir.syntax import format_name, format_pid
-from tui.engines.erlang.replies import pids
+from tui.engines.erlang.replies import as_pids
 from tui.engines.erlang.rpc import calls
 from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
 
@@ -36,7 +36,7 @@ class RegistryNames(Struct, frozen=True):
     """The reason why the names were not listed. Empty if they were."""
 
 
-async def read_names(
+async def read_registry_names(
     remote: Remote, node: NodeId, hordes: Iterable[HordeState]
 ) -> dict[str, RegistryNames]:
     """Return the process names that are registered in `global` and in each Horde registry, keyed by
@@ -46,26 +46,26 @@ async def read_names(
     table = calls.NAMES_TABLE
     queries = {
         GLOBAL: (
-            calls.table_size(table),
+            calls.table_size_call(table),
             RemoteCall("ets", "select", (table, calls.LOCAL_GLOBAL_NAMES)),
         )
     } | {
         horde.label: (
-            calls.horde_count(horde.name),
+            calls.horde_name_count_call(horde.name),
             RemoteCall("Elixir.Horde.Registry", "select", (horde.name, calls.LOCAL_HORDE_NAMES)),
         )
         for horde in hordes
         if horde.is_registry
     }
-    totals = await remote.requests([count for count, _ in queries.values()])
+    totals = await remote.send_calls([count for count, _ in queries.values()])
     registries = {label: _counted(total) for label, total in zip(queries, totals, strict=True)}
     listed = [label for label, names in registries.items() if names.total and not names.skipped]
-    responses = await remote.requests([queries[label][1] for label in listed])
+    responses = await remote.send_calls([queries[label][1] for label in listed])
     supervisors = await _read_supervisors(remote, hordes) if listed else {}
     for label, response in zip(listed, responses, strict=True):
         total = registries[label].total
         try:
-            local = _parse_names(response, label, node, supervisors)
+            local = _parse_named_processes(response, label, node, supervisors)
             registries[label] = RegistryNames(total, tuple(sorted(local, key=lambda p: p.name)))
         except ValueError:
             registries[label] = RegistryNames(total, skipped=UNEXPECTED)
@@ -92,11 +92,11 @@ async def _read_supervisors(remote: Remote, hordes: list[HordeState]) -> dict[Pi
         if isinstance(process, Pid) and process.node == horde.process.node:
             links = await remote.call("erlang", "process_info", process, Atom("links"))
             if isinstance(links, tuple) and links:
-                supervisors |= dict.fromkeys(pids(links[-1]), horde.label)
+                supervisors |= dict.fromkeys(as_pids(links[-1]), horde.label)
     return supervisors
 
 
-def _parse_names(
+def _parse_named_processes(
     response: CallAnswer, registry: str, node: NodeId, supervisors: Mapping[Pid, str]
 ) -> Iterator[NamedProcess]:
     """Parse a response of the form `[{Name, Pid | Node}, ...]`, and yield the entries that belong

@@ -19,9 +19,9 @@ from cluster.values.observed import PeerTraffic
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid
 from tui.engines.erlang.elixir import horde
-from tui.engines.erlang.elixir.blocked import BlockedReader
+from tui.engines.erlang.elixir.blocked import BlockedProcessReader
 from tui.engines.erlang.elixir.horde import HordeReader, HordeState
-from tui.engines.erlang.elixir.names import NAMES_MAX, RegistryNames, read_names
+from tui.engines.erlang.elixir.names import NAMES_MAX, RegistryNames, read_registry_names
 from tui.engines.erlang.elixir.programs import INVENTORY
 from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
@@ -84,7 +84,7 @@ class ApplicationReader:
         self.traffic_at = 0
         """Time of `traffic`, in microseconds since the Unix epoch."""
         self.rings = RingReader(remote)
-        self.servers = BlockedReader(remote, clock)
+        self.servers = BlockedProcessReader(remote, clock)
         self.registered: frozenset[str] = frozenset()
         self.called_names: frozenset[Atom] = frozenset()
         """The registered names on this node that blocked servers are calling."""
@@ -115,7 +115,7 @@ class ApplicationReader:
         return scan is not None and scan.completed < FIRST_SCANS and self.servers.has_suspects
 
     @property
-    def is_measuring(self) -> bool:
+    def is_timing_blocked_server(self) -> bool:
         """Whether a server is blocked, but not yet for long enough to be reported."""
         return any(server.blocked_s < CALL_S for server in self.servers.blocked) or any(
             not job.task.done() and self._clock() - job.started_at > SLOW_S and not job.failure
@@ -136,7 +136,7 @@ class ApplicationReader:
                 yield f"{registry} for duplicate names", names.skipped
         for ring, reason in self.rings.skipped.items():
             yield f"the libring ring {ring}", reason
-        if len(horde.candidate_names(self.registered)) > horde.INSTANCES_MAX:
+        if len(horde.possible_horde_names(self.registered)) > horde.INSTANCES_MAX:
             yield "every Horde process", f"the node has over {horde.INSTANCES_MAX} of them"
 
     def start_reads(
@@ -147,13 +147,13 @@ class ApplicationReader:
         name_count = sum(min(names.total, NAMES_MAX) for names in self.names.values())
         names_s = name_count / NAMES_PER_S / (URGENT_SPEEDUP if urgent else 1)
         scan_s = max(SCAN_EVERY_S, process_count / PROCESSES_PER_S)
-        if self.is_measuring or self.is_first_read_running:
+        if self.is_timing_blocked_server or self.is_first_read_running:
             scan_s /= URGENT_SPEEDUP
         inventory_s = URGENT_SCAN_EVERY_S if urgent else SCAN_EVERY_S
         reads: list[tuple[str, float, Callable[[], Awaitable[None]]]] = [
             (INVENTORY_TOPIC, inventory_s, self._read_inventory),
             (TRAFFIC_TOPIC, TRAFFIC_EVERY_S, lambda: self._read_traffic(peers)),
-            (BLOCKED_TOPIC, scan_s, lambda: self._read_blocked(process_count)),
+            (BLOCKED_TOPIC, scan_s, lambda: self._read_blocked_processes(process_count)),
         ]
         if self.has_read(INVENTORY_TOPIC):
             reads += [(_members_topic(h.state), state_s, h.read) for h in self._hordes.values()]
@@ -163,7 +163,7 @@ class ApplicationReader:
                 (RINGS_TOPIC, state_s, self._read_rings),
             ]
         if self.called_names or self.callees:
-            reads.append((CALLEES_TOPIC, scan_s, self._read_callees))
+            reads.append((CALLEES_TOPIC, scan_s, self._read_callee_pids))
         return [task for read in reads if (task := self._start_if_due(*read))]
 
     async def close(self) -> None:
@@ -219,23 +219,23 @@ class ApplicationReader:
         self.traffic = await read_traffic(self._remote, peers) if peers else {}
         self.traffic_at = wall_clock.now()
 
-    async def _read_blocked(self, process_count: int) -> None:
+    async def _read_blocked_processes(self, process_count: int) -> None:
         try:
             if process_count > PROCESSES_MAX:
                 raise UnreadableError(f"the node has over {PROCESSES_MAX:,} processes")
             await self.servers.read()
         except (UnreadableError, ErlangError):
-            self.servers = BlockedReader(self._remote, self._clock)
+            self.servers = BlockedProcessReader(self._remote, self._clock)
             raise
 
-    async def _read_callees(self) -> None:
+    async def _read_callee_pids(self) -> None:
         names = sorted(self.called_names)
-        processes = await self._remote.requests([whereis(name) for name in names])
+        processes = await self._remote.send_calls([whereis(name) for name in names])
         pairs = zip(names, processes, strict=True)
         self.callees = {str(name): process for name, process in pairs if isinstance(process, Pid)}
 
     async def _read_names(self) -> None:
-        self.names = await read_names(self._remote, self._node, self.hordes)
+        self.names = await read_registry_names(self._remote, self._node, self.hordes)
 
     async def _read_pubsubs(self) -> None:
         has_pubsub = PUBSUB_SCOPE in self.registered

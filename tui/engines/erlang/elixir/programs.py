@@ -13,12 +13,12 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    elements,
-    function_reference,
+    fun_reference_expr,
     literal,
     process_values,
     repeated,
     selected,
+    tuple_elements_expr,
     variable,
 )
 
@@ -38,12 +38,12 @@ def _length(name: str) -> Term:
     return call("erlang", "length", variable(name))
 
 
-def _for_each(module: str, function: str, items: Term, argument: Constant) -> Term:
+def _call_each_expr(module: str, function: str, items: Term, argument: Constant) -> Term:
     """Return an expression that calls `module:function(Item, argument)` for each item in `items`.
 
     The Erlang variable `Count` must contain the number of items.
     """
-    reference = function_reference(module, function, 2)
+    reference = fun_reference_expr(module, function, 2)
     return call("lists", "zipwith", reference, items, repeated(argument))
 
 
@@ -67,13 +67,13 @@ TRAFFIC: Final = build_program(
             selected(variable("All"), [((_ANY, _FIRST), [(Atom("is_port"), _FIRST)], [_ROW])]),
         ),
         ("Count", _length("Some")),
-        ("Peers", elements(1, "Some")),
+        ("Peers", tuple_elements_expr(1, "Some")),
         (
             "Counters",
-            _for_each(
+            _call_each_expr(
                 "inet",
                 "getstat",
-                elements(2, "Some"),
+                tuple_elements_expr(2, "Some"),
                 [Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")],
             ),
         ),
@@ -84,12 +84,12 @@ TRAFFIC: Final = build_program(
 RING_DIGESTS: Final = build_program(
     (
         ("Count", _length("Some")),
-        ("Rings", _for_each("ets", "lookup", variable("Some"), Atom("ring"))),
-        ("Digests", _for_each("erlang", "phash2", variable("Rings"), 2**32)),
+        ("Rings", _call_each_expr("ets", "lookup", variable("Some"), Atom("ring"))),
+        ("Digests", _call_each_expr("erlang", "phash2", variable("Rings"), 2**32)),
         (
             "Sizes",
             call(
-                "lists", "map", function_reference("erlang", "external_size", 1), variable("Rings")
+                "lists", "map", fun_reference_expr("erlang", "external_size", 1), variable("Rings")
             ),
         ),
     ),
@@ -151,7 +151,7 @@ SUSPECTS: Final = build_program(
             call(
                 "lists",
                 "zipwith",
-                function_reference("erlang", "process_info", 2),
+                fun_reference_expr("erlang", "process_info", 2),
                 variable("All"),
                 call(
                     "lists",
@@ -172,7 +172,7 @@ SUSPECTS: Final = build_program(
             call(
                 "lists",
                 "map",
-                function_reference("proc_lib", "translate_initial_call", 1),
+                fun_reference_expr("proc_lib", "translate_initial_call", 1),
                 variable("Some"),
             ),
         ),
@@ -209,7 +209,7 @@ QUEUED_CALLS: Final = build_program(
             call(
                 "lists",
                 "zipwith",
-                function_reference("erlang", "process_info", 2),
+                fun_reference_expr("erlang", "process_info", 2),
                 variable("Servers"),
                 call("lists", "duplicate", _length("Servers"), literal(Atom("message_queue_len"))),
             ),
@@ -227,7 +227,7 @@ QUEUED_CALLS: Final = build_program(
             call(
                 "lists",
                 "zipwith",
-                function_reference("ets", "match_spec_run", 2),
+                fun_reference_expr("ets", "match_spec_run", 2),
                 process_values("messages", []),
                 call(
                     "lists",
@@ -249,7 +249,7 @@ NEWEST_LINKS: Final = build_program(
         (
             "Newest",
             call(
-                "lists", "map", function_reference("lists", "max", 1), process_values("links", [0])
+                "lists", "map", fun_reference_expr("lists", "max", 1), process_values("links", [0])
             ),
         ),
     ),

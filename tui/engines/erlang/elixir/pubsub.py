@@ -16,7 +16,7 @@ from cluster.values.members import NodeId
 from cluster.values.observed import GroupView
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
-from tui.engines.erlang.replies import atoms, pids, strip_elixir_prefix
+from tui.engines.erlang.replies import as_pids, atoms, strip_elixir_prefix
 from tui.engines.erlang.rpc.calls import ADAPTER_SUFFIX, PERSISTENT_TERM, PUBSUB_SCOPE, RemoteCall
 
 SHARDS_MAX: Final = 512
@@ -62,12 +62,12 @@ async def read_pubsubs(remote: Remote, node: NodeId) -> dict[str, PubSubState]:
     matches = [match for group in atoms(groups) if (match := _SHARD.fullmatch(group))]
     if len(matches) > SHARDS_MAX:
         raise UnreadableError(f"the node has over {SHARDS_MAX} shards")
-    responses = await remote.requests(
+    responses = await remote.send_calls(
         [RemoteCall("pg", "get_members", (PUBSUB_SCOPE, Atom(match[0]))) for match in matches]
     )
     shards_by_name: dict[str, dict[int, frozenset[NodeId]]] = {}
     for match, response in zip(matches, responses, strict=True):
-        members = frozenset(NodeId(str(process.node)) for process in pids(response))
+        members = frozenset(NodeId(str(process.node)) for process in as_pids(response))
         shards_by_name.setdefault(match[1], {})[int(match[2] or 1)] = members
     pubsubs: dict[str, PubSubState] = {}
     for name, shards in shards_by_name.items():

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from tui.engines.erlang.dist.terms import Atom, Map, Term
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, program
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, eval_program_call
 
 TIMEOUT_S: Final = 10.0
 """Seconds to wait for a response. It exceeds the 5 seconds after which a call to a server fails."""
@@ -35,7 +35,7 @@ class Remote:
     async def request(self, request: RemoteCall) -> CallAnswer:
         return (await self._send([request], TIMEOUT_S))[0]
 
-    async def requests(self, requests: list[RemoteCall]) -> list[CallAnswer]:
+    async def send_calls(self, requests: list[RemoteCall]) -> list[CallAnswer]:
         responses: list[CallAnswer] = []
         for start in range(0, len(requests), BATCH_MAX):
             responses += await self._send(requests[start : start + BATCH_MAX], TIMEOUT_S)
@@ -44,7 +44,7 @@ class Remote:
     async def evaluate(self, expression: Term, **variables: Term) -> tuple[Term, ...]:
         """Evaluate a program and return its results. Raises UnreadableError if the program fails."""
         bindings: list[Term] = [(Atom(name), value) for name, value in sorted(variables.items())]
-        response: object = await self.request(program(expression, bindings))
+        response: object = await self.request(eval_program_call(expression, bindings))
         match response:
             case ("value", tuple() as results, _):
                 return results

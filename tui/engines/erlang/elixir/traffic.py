@@ -14,7 +14,7 @@ from tui.engines.erlang.dist.terms import Term
 from tui.engines.erlang.elixir.programs import TRAFFIC
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.readers.stopped_applications import pairs
-from tui.engines.erlang.replies import items, sizes
+from tui.engines.erlang.replies import items, parse_bytes_by_category
 
 
 async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerTraffic]:
@@ -29,9 +29,11 @@ async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerT
     traffic: dict[NodeId, PeerTraffic] = {}
     if total != len(items(names)):
         for name, info in pairs(_unwrap(await remote.call("net_kernel", "nodes_info"))):
-            traffic[NodeId(str(name))] = PeerTraffic(sizes(info).get("out", NOT_REPORTED))
+            traffic[NodeId(str(name))] = PeerTraffic(
+                parse_bytes_by_category(info).get("out", NOT_REPORTED)
+            )
     for name, response in zip(items(names), items(responses), strict=False):
-        if counters := sizes(_unwrap(response)):
+        if counters := parse_bytes_by_category(_unwrap(response)):
             traffic[NodeId(str(name))] = PeerTraffic(
                 *(counters.get(key, NOT_REPORTED) for key in ("send_cnt", "send_oct", "send_pend"))
             )

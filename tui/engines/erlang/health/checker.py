@@ -27,12 +27,12 @@ from msgspec.structs import replace
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ProcessRow
-from tui.engines.erlang.commands import shell_of
+from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.health import links as health_links
 from tui.engines.erlang.health import mnesia as erlang_mnesia
 from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
 from tui.engines.erlang.readers.global_locks import find_stuck_locks
-from tui.engines.erlang.readers.limits import find_near_limits
+from tui.engines.erlang.readers.limits import find_resources_near_limit
 from tui.engines.erlang.readers.processes import (
     CALL_S,
     LONG_QUEUE,
@@ -109,13 +109,13 @@ class ErlangHealthChecker:
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
             *_find_mailbox_backlogs(answers),
-            *find_near_limits(answers),
+            *find_resources_near_limit(answers),
             *health_links.find_incompatible_nodes(answers),
             *health_links.find_isolated_nodes(others),
             *health_links.find_missing_links(answers),
             *_find_cookie_mismatches(answers, unreachable.other_cookie - linked),
             *_find_unconnected_nodes(answers, registered - unreachable.other_cookie),
-            *_find_full_nodes(unreachable.full & linked),
+            *_find_nodes_dropping_connections(unreachable.full & linked),
             *_find_unreachable_peers(unreachable.never_reached & linked),
             *_find_former_peers(answers, registered | unreachable.other_cookie),
         )
@@ -198,7 +198,7 @@ def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
             )
 
 
-def _find_full_nodes(names: frozenset[NodeId]) -> Iterator[Finding]:
+def _find_nodes_dropping_connections(names: frozenset[NodeId]) -> Iterator[Finding]:
     if names:
         verb, subject = ("accepts", "it is") if len(names) == 1 else ("accept", "they are")
         impact = f"{joined(sorted(names))} {verb} no new connections"
@@ -296,7 +296,7 @@ def _find_missing_applications(answers: Answers) -> Iterator[Finding]:
             more = f" and {len(missing) - 1} more" if len(missing) > 1 else ""
             impact = f"`{missing[0]}`{more} {'are' if more else 'is'} not running on {name}"
             others = joined(sorted(answers.keys() - {name}))
-            start = shell_of(state).start_applications(missing)
+            start = shell_language_of(state).format_start_applications(missing)
             yield Finding(
                 "application-stopped",
                 impact,
@@ -337,7 +337,7 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
         is_single = len(names) == 1
         subject = f"`{names[0]}`" if is_single else f"`{names[0]}` and {len(names) - 1} more"
         stopped = f"{'has' if is_single else 'have'} stopped on {joined(down)}"
-        start = shell_of(answers[down[0]]).start_applications(names)
+        start = shell_language_of(answers[down[0]]).format_start_applications(names)
         if running_on:
             verb, pronoun = "runs" if len(running_on) == 1 else "run", "it" if is_single else "them"
             impact = f"{subject} {stopped}; {joined(running_on)} still {verb} {pronoun}"
@@ -372,7 +372,7 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
         if row.consumed_nothing
     }
 
-    def waits_for(name: NodeId, row: ProcessRow) -> list[str]:
+    def awaited_processes(name: NodeId, row: ProcessRow) -> list[str]:
         references = answers[name].waits.get(row.process, frozenset())
         callees = sorted(
             {labels.get(callee, _format_process_reference(callee)) for callee in references}
@@ -380,22 +380,22 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
         stuck = [callee for callee in callees if callee in hung]
         return stuck or (callees if len(callees) == 1 else [])
 
-    def weight(candidate: tuple[NodeId, ProcessRow]) -> tuple[bool, bool, float, int]:
+    def severity_sort_key(candidate: tuple[NodeId, ProcessRow]) -> tuple[bool, bool, float, int]:
         name, row = candidate
-        blocks_others = row.consumed_nothing and hung.isdisjoint(waits_for(name, row))
-        return row.consumed_nothing, blocks_others, _wait_s(row), row.queue
+        blocks_others = row.consumed_nothing and hung.isdisjoint(awaited_processes(name, row))
+        return row.consumed_nothing, blocks_others, _mailbox_wait_s(row), row.queue
 
     worst = [
-        max(((name, row) for row in backlogged), key=weight)
+        max(((name, row) for row in backlogged), key=severity_sort_key)
         for name, state in answers.items()
         if (backlogged := [row for row in state.processes if _has_backlog(row)])
     ]
-    for name, row in sorted(worst, key=weight, reverse=True)[:MAILBOX_FINDINGS_MAX]:
-        others = waits_for(name, row)
+    for name, row in sorted(worst, key=severity_sort_key, reverse=True)[:MAILBOX_FINDINGS_MAX]:
+        others = awaited_processes(name, row)
         detail = f"; it is in {row.now}" if row.now else ""
         if others:
             detail = f"; it is waiting for {others[0]}"
-        wait_s = _wait_s(row)
+        wait_s = _mailbox_wait_s(row)
         if row.consumed_nothing:
             subcode = "mailbox-stuck"
             impact, trend = "Calls hang", f"none was processed in {STUCK_AFTER_US // 1_000_000} s"
@@ -442,12 +442,12 @@ def _has_backlog(row: ProcessRow) -> bool:
     late = (
         is_server(row)
         and row.queue >= SERVER_BACKLOG
-        and _wait_s(row) >= (CALL_S if row.queue_not_shrinking else SHRINKING_DELAY_MAX_S)
+        and _mailbox_wait_s(row) >= (CALL_S if row.queue_not_shrinking else SHRINKING_DELAY_MAX_S)
     )
     return row.consumed_nothing or late or (row.queue_not_shrinking and row.queue >= LONG_QUEUE)
 
 
-def _wait_s(row: ProcessRow) -> float:
+def _mailbox_wait_s(row: ProcessRow) -> float:
     """Return the seconds that a new message would wait in the mailbox, or 0 if that is unknown."""
     return row.queue / row.consumed_per_s if row.consumed_per_s > 0 else 0.0
 

@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import shell_of
+from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.transport import host_of
 from tui.engines.erlang.mesh import ConnectedNodes, components
 from tui.engines.erlang.replies import Answers
@@ -46,7 +46,7 @@ def connect_step(answers: Answers, sources: Iterable[NodeId], targets: Iterable[
     pairs = list(product(sorted(sources), sorted(targets)))
     for source, target in (*pairs, *(pair[::-1] for pair in pairs)):
         if _can_connect(answers, source, target):
-            return f"{shell_of(answers[source]).connect_node(target)} on {source}"
+            return f"{shell_language_of(answers[source]).connect_node(target)} on {source}"
     return ""
 
 
@@ -134,7 +134,7 @@ def find_missing_links(answers: Answers) -> Iterator[Finding]:
     yield Finding("links-missing", impact, nodes=affected, subcode="pair-not-connected")
 
 
-def recovery_notes(answers: Answers) -> tuple[tuple[str, str], ...]:
+def partition_healing_advice(answers: Answers) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that explain how to heal a network partition."""
     condition = RECOVERY_NOTES[0][0]
     if any(state.broker for state in answers.values()):

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import Shell, shell_of
+from tui.engines.erlang.commands import Shell, shell_language_of
 from tui.engines.erlang.dist.terms import Atom
 from tui.engines.erlang.readers.stopped_applications import MNESIA
 from tui.engines.erlang.replies import (
@@ -49,7 +49,7 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     A write waits for every node that has a replica. A node without a replica reads from a node that
     has one.
     """
-    running = _mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(answers)
     hung = stuck.intersection(*[frozenset(n for s in running.values() for n in s.mnesia_nodes)])
     if not hung:
         return
@@ -122,7 +122,7 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
     """Report a Mnesia split brain, in which groups of nodes accept writes independently of each
     other. Each affected schema gets one finding.
     """
-    running = _mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(answers)
     if len({state.mnesia_nodes for state in running.values()}) < 2:
         return
     for schema in connected_components(
@@ -138,7 +138,7 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
             for first_side, second_side in combinations(sides, 2)
         )
         side_list = " | ".join(map(listed, sides))
-        rejoin = _plan_rejoin(running, sides)
+        rejoin = _advise_partition_rejoin(running, sides)
         condition = "" if linked else "once they are connected, "
         impact = f"Mnesia is partitioned into {side_list}, and each side has its own data"
         yield Finding(
@@ -151,7 +151,7 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
         )
 
 
-def _plan_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Diagnosis:
+def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Diagnosis:
     """Return advice on how to reunite a partitioned Mnesia cluster. The advice preserves any table
     that exists on only one side of the partition.
     """
@@ -189,8 +189,8 @@ def _dump_commands(
     for name, table in sorted(tables.items()):
         names_by_node.setdefault(min(table.copies.intersection(side) or side), []).append(name)
     for node, names in names_by_node.items():
-        shell = shell_of(running[node])
-        yield f"{shell.call('mnesia', 'dump_tables', shell.atoms(names))} on {node}"
+        shell = shell_language_of(running[node])
+        yield f"{shell.call('mnesia', 'dump_tables', shell.format_atom_list(names))} on {node}"
 
 
 def _is_lost_with(table: MnesiaTable, nodes: frozenset[NodeId], up: frozenset[NodeId]) -> bool:
@@ -210,7 +210,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     """Report Mnesia tables that a node can neither read nor write. The usual cause is that the
     newest replica is on an unavailable node.
     """
-    running = _mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(answers)
     tables = _all_tables(running)
     refused_by_node = {name: state.refused for name, state in running.items() if state.refused}
     tables_by_holders: dict[tuple[NodeId, ...], set[str]] = {}
@@ -223,7 +223,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     for holders, names in sorted(tables_by_holders.items()):
         where = sorted(node for node, refused in refused_by_node.items() if refused & names)
         impact = f"Reads and writes of {_format_tables(names)} fail on {joined(where)}"
-        cause = f"only {with_verb(holders, 'has', 'have')} {_pronoun(names)}"
+        cause = f"only {with_verb(holders, 'has', 'have')} {_pronoun_for_tables(names)}"
         yield Finding("queries-refused", impact, cause, tuple(where), subcode="table-on-other-side")
         refused_by_node = {node: refused - names for node, refused in refused_by_node.items()}
     refused_by_node = {node: refused for node, refused in refused_by_node.items() if refused}
@@ -249,10 +249,10 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
             stopped,
             len(names),
             memory_only,
-            shell_of(answers[stopped[0]] if stopped else None),
+            shell_language_of(answers[stopped[0]] if stopped else None),
         )
     else:
-        diagnosis = _Diagnosis("tables-loading", f"Mnesia is loading {_pronoun(names)}")
+        diagnosis = _Diagnosis("tables-loading", f"Mnesia is loading {_pronoun_for_tables(names)}")
     start = () if hung else tuple(away)
     yield Finding(
         "queries-refused",
@@ -271,7 +271,7 @@ def _plan_table_recovery(
     unavailable: list[NodeId],
     hung: list[NodeId],
     stopped: list[NodeId],
-    tables: int,
+    table_count: int,
     memory_only: set[str],
     shell: Shell,
 ) -> _Diagnosis:
@@ -282,7 +282,7 @@ def _plan_table_recovery(
     ones that run without Mnesia. `memory_only` contains the tables that existed only in the memory
     of these nodes.
     """
-    copies = "its newest copy" if tables == 1 else "their newest copies"
+    copies = "its newest copy" if table_count == 1 else "their newest copies"
     if memory_only and hung:
         hang, pronoun = ("is hung", "it") if len(hung) == 1 else ("are hung", "them")
         cause = f"{joined(hung)} {hang} with the only copy of {_format_tables(memory_only)}"
@@ -295,7 +295,7 @@ def _plan_table_recovery(
         cause = f"{_format_tables(memory_only)} {'was' if len(memory_only) == 1 else 'were'} only in memory there"
         start = f"start {'Mnesia on ' if unavailable == stopped else ''}{joined(unavailable)}"
         return _Diagnosis(
-            "only-copy-lost", cause, f"{start}, and repopulate {_pronoun(memory_only)}"
+            "only-copy-lost", cause, f"{start}, and repopulate {_pronoun_for_tables(memory_only)}"
         )
     if unavailable == stopped:
         have = "has" if len(stopped) == 1 else "have"
@@ -308,10 +308,10 @@ def _plan_table_recovery(
         cause = "their newest copies are on nodes that are down"
         return _Diagnosis("newest-copy-down", cause, f"start {joined(unavailable)}")
     subcode = "newest-copy-stuck" if hung else "newest-copy-down-or-stopped"
-    return _Diagnosis(subcode, "", *_recovery_steps(gone, hung, stopped))
+    return _Diagnosis(subcode, "", *_replica_recovery_advice(gone, hung, stopped))
 
 
-def _recovery_steps(
+def _replica_recovery_advice(
     down: list[NodeId], hung: list[NodeId], stopped: list[NodeId]
 ) -> tuple[str, str, str]:
     """Return advice on how to bring table replicas back online, as the texts `next_step`,
@@ -331,7 +331,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     """Report Mnesia tables that reject writes because too few replicas are running. This affects
     only tables that require a majority.
     """
-    running = _mnesia_nodes(answers)
+    running = _filter_mnesia_nodes(answers)
     tables_by_node: dict[NodeId, set[str]] = {}
     for name, table in _all_tables(running).items():
         for node, state in running.items():
@@ -348,7 +348,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     hung = [name for name in away if name in stuck]
     stopped = [name for name in away if name in answers and name not in hung]
     gone = [name for name in away if name not in hung and name not in stopped]
-    step, short_step, first_step = _recovery_steps(gone, hung, stopped)
+    step, short_step, first_step = _replica_recovery_advice(gone, hung, stopped)
     yield Finding(
         "writes-refused",
         impact,
@@ -362,7 +362,7 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     )
 
 
-def _mnesia_nodes(answers: Answers) -> Answers:
+def _filter_mnesia_nodes(answers: Answers) -> Answers:
     return {name: state for name, state in answers.items() if state.mnesia_nodes}
 
 
@@ -379,7 +379,7 @@ def _format_tables(tables: Set[str]) -> str:
     return f"{', '.join(most)} and {last}" if most else last
 
 
-def _pronoun(tables: Set[str]) -> str:
+def _pronoun_for_tables(tables: Set[str]) -> str:
     return "it" if len(tables) == 1 else "them"
 
 
@@ -464,7 +464,7 @@ def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
             f"{refused}{location}",
             cause,
             tuple(with_schema),
-            next_step=f"{shell_of(answers[with_schema[0]]).call('mnesia', 'start')} on {joined(with_schema)}",
+            next_step=f"{shell_language_of(answers[with_schema[0]]).call('mnesia', 'start')} on {joined(with_schema)}",
             subcode="mnesia-stopped" if runs else "mnesia-stopped-everywhere",
         )
     if lost := [

@@ -33,7 +33,7 @@ class _Cluster:
         }
         self.members = frozenset(n for broker in self.brokers.values() for n in broker.members)
 
-    def in_phase(self, phase: Phase) -> list[NodeId]:
+    def nodes_in_phase(self, phase: Phase) -> list[NodeId]:
         return [name for name, broker in self.brokers.items() if broker.phase == phase]
 
     def command(self, tool: str, node: NodeId, action: str) -> str:
@@ -43,7 +43,7 @@ class _Cluster:
             long_names = "." in node.partition("@")[2]
         return f"{tool}{' --longnames' if long_names else ''} -n {shlex.quote(node)} {action}"
 
-    def commands(self, tool: str, nodes: Iterable[NodeId], action: str) -> str:
+    def format_commands(self, tool: str, nodes: Iterable[NodeId], action: str) -> str:
         return " && ".join(self.command(tool, node, action) for node in nodes)
 
     def serving_peers(self, observer: NodeId) -> frozenset[NodeId]:
@@ -75,7 +75,7 @@ def find_broker_problems(answers: Answers, unreachable: UnreachableNodes) -> Ite
 def _find_partitions(cluster: _Cluster) -> Iterator[Finding]:
     """Report running members whose metadata stores have stopped replicating to each other."""
     nodes, brokers = cluster.nodes, cluster.brokers
-    running = [name for name in cluster.in_phase("running") if nodes[name].mnesia_nodes]
+    running = [name for name in cluster.nodes_in_phase("running") if nodes[name].mnesia_nodes]
     for members in connected_components(
         running, lambda x, y: y in brokers[x].members and x in brokers[y].members
     ):
@@ -86,7 +86,7 @@ def _find_partitions(cluster: _Cluster) -> Iterator[Finding]:
             continue
         discarded = [name for side in others for name in side]
         restart = " && ".join(
-            cluster.commands("rabbitmqctl", discarded, action)
+            cluster.format_commands("rabbitmqctl", discarded, action)
             for action in ("stop_app", "start_app")
         )
         is_linked = all(nodes[name].connected.intersection(kept) for name in discarded)
@@ -126,7 +126,7 @@ def _find_alarms(cluster: _Cluster) -> Iterator[Finding]:
 def _find_paused_brokers(cluster: _Cluster) -> Iterator[Finding]:
     """Report brokers that have stopped themselves because of `cluster_partition_handling`."""
     groups: dict[tuple[str, frozenset[NodeId]], list[NodeId]] = {}
-    for name in cluster.in_phase("paused"):
+    for name in cluster.nodes_in_phase("paused"):
         broker = cluster.brokers[name]
         lost = broker.members - cluster.nodes[name].connected - {name}
         groups.setdefault((broker.partition_handling, lost), []).append(name)
@@ -167,7 +167,7 @@ def _lacks_replica(cluster: _Cluster, node: NodeId, queue: ReplicatedQueue) -> b
 
 def _find_queues_without_majority(cluster: _Cluster) -> Iterator[Finding]:
     """Report quorum queues and streams for which no broker reaches a majority of the replicas."""
-    running = cluster.in_phase("running")
+    running = cluster.nodes_in_phase("running")
     views = {cluster.serving_peers(name) for name in running}
     queues = sorted(
         queue
@@ -211,7 +211,7 @@ def _format_queues(queues: list[ReplicatedQueue]) -> str:
 
 def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
     """Report running Erlang nodes whose broker doesn't serve clients."""
-    if stopped := cluster.in_phase("stopped"):
+    if stopped := cluster.nodes_in_phase("stopped"):
         # A broker that starts can wait for its peers, so the commands must not run in sequence.
         commands = " & ".join(cluster.command("rabbitmqctl", n, "start_app") for n in stopped)
         yield Finding(
@@ -221,7 +221,7 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
             next_step=commands,
             subcode="rabbitmq-stopped",
         )
-    if starting := cluster.in_phase("starting"):
+    if starting := cluster.nodes_in_phase("starting"):
         absent = sorted(
             cluster.members.intersection(cluster.unreachable.down_members).union(stopped)
         )
@@ -238,14 +238,14 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
             f"RabbitMQ accepts no clients on {joined(drained)}",
             "maintenance mode is on",
             tuple(drained),
-            next_step=f"to disable it, run {cluster.commands('rabbitmq-upgrade', drained, 'revive')}",
+            next_step=f"to disable it, run {cluster.format_commands('rabbitmq-upgrade', drained, 'revive')}",
             subcode="rabbitmq-maintenance",
         )
 
 
 def _find_missing_members(cluster: _Cluster) -> Iterator[Finding]:
     """Report cluster members that don't respond, unless a running broker reports them as running."""
-    serving = [cluster.serving_peers(name) for name in cluster.in_phase("running")]
+    serving = [cluster.serving_peers(name) for name in cluster.nodes_in_phase("running")]
     linked = {name for state in cluster.nodes.values() for name in state.connected}
     missing = (cluster.members - cluster.brokers.keys()).difference(*serving)
     hung = missing & cluster.unreachable.hung

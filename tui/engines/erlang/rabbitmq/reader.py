@@ -14,7 +14,7 @@ from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
 from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Phase, ReplicatedQueue
 from tui.engines.erlang.readers.stopped_applications import Ask
-from tui.engines.erlang.replies import atoms, items, node_names, selected_rows
+from tui.engines.erlang.replies import atoms, items, node_names, parse_ets_select_rows
 from tui.engines.erlang.rpc.calls import ALARMS_TIMEOUT_MS, CallAnswer, RemoteCall, whereis
 
 FILE_ALARM: Final = "file_descriptor_limit"
@@ -86,14 +86,14 @@ async def _read_running_broker(
     skipped: dict[str, str] = {}
     if not isinstance(alarms, list):
         skipped["RabbitMQ's alarms"] = "the alarm handler did not respond"
-    rows = selected_rows(in_mnesia)
+    rows = parse_ets_select_rows(in_mnesia)
     if rows is None:
-        rows = selected_rows(in_khepri)
+        rows = parse_ets_select_rows(in_khepri)
     if rows is None:
         skipped[_QUEUES] = "the table of queues cannot be read"
     elif len(rows) > match_specs.QUEUES_MAX:
         skipped[_QUEUES] = f"only the first {match_specs.QUEUES_MAX:,} are read"
-    processes = selected_rows(raft)
+    processes = parse_ets_select_rows(raft)
     is_complete = processes is not None and len(processes) < match_specs.REPLICAS_MAX
     return broker._replace(
         alarms=frozenset(_parse_alarms(node, alarms)),
@@ -122,13 +122,13 @@ def _parse_queues(rows: list[Term]) -> Iterator[ReplicatedQueue]:
                     host.decode(errors="replace"),
                     name.decode(errors="replace"),
                     node_names(list(members)),
-                    _raft_name(process),
+                    _parse_raft_server_name(process),
                 )
             case _:
                 pass
 
 
-def _raft_name(process: object) -> str:
+def _parse_raft_server_name(process: object) -> str:
     """Return the name from a quorum queue's `{Name, LeaderNode}` tuple.
 
     Return an empty string for a stream, which has a pid instead of the tuple.

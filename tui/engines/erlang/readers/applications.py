@@ -25,13 +25,13 @@ from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.readers.processes import (
     Run,
-    function_text,
+    format_mfa,
+    get_registered_name,
     parse_property_list,
     plain_name,
-    registered,
     resolve_initial_call,
 )
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_of
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
 from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
     DESCRIBED_SUPERVISED,
@@ -77,7 +77,7 @@ class _Process(Struct, frozen=True):
     """Total heap size, in words."""
 
 
-class _Links(Struct, frozen=True):
+class _SupervisorChildren(Struct, frozen=True):
     """The children of a supervisor."""
 
     count: int
@@ -89,10 +89,10 @@ class _Tree(Struct):
     """The supervisors and workers that have been read from a node's supervision trees so far."""
 
     processes: dict[Pid, _Process] = {}
-    links: dict[Pid, _Links] = {}
+    links: dict[Pid, _SupervisorChildren] = {}
 
 
-class TreeReader:
+class SupervisionTreeReader:
     """A reader for the applications and supervision trees of one Erlang node. Each connection has
     its own reader.
     """
@@ -127,17 +127,17 @@ class TreeReader:
             for name, master in zip(names, master_pids, strict=True)
         )
 
-    async def _evaluate(self, program: Term, argument: Term, parts: int) -> list[list[Term]]:
+    async def _evaluate(self, program: Term, argument: Term, list_count: int) -> list[list[Term]]:
         """Run an Erlang expression on the node, and return the lists that it produces.
 
-        `parts` is the expected number of lists. If the evaluation fails, all lists are empty.
+        `list_count` is the expected number of lists. If the evaluation fails, all lists are empty.
         """
         name = "From" if isinstance(argument, int) else "Some"
         match await self._run(program, [(Atom(name), argument)]):
-            case ("value", tuple() as response, _) if len(response) == parts:
+            case ("value", tuple() as response, _) if len(response) == list_count:
                 return [part if isinstance(part, list) else [] for part in response]
             case _:
-                return [[] for _ in range(parts)]
+                return [[] for _ in range(list_count)]
 
     async def _read_levels(self, masters: list[Pid], process_count: int) -> _Tree:
         """Read the supervision trees below the application masters, one level at a time."""
@@ -162,10 +162,10 @@ class TreeReader:
                     reported[master_of[process]] += len(kept)
                 master_of.update(dict.fromkeys(kept, master_of[process]))
                 next_level.update(dict.fromkeys(kept, process))
-                tree.links[process] = _Links(children.count, kept)
+                tree.links[process] = _SupervisorChildren(children.count, kept)
             if not next_level:
                 break
-            described = await self._describe_processes([*next_level])
+            described = await self._read_process_details([*next_level])
             tree.processes |= described
             level = {
                 pid: next_level[pid] for pid, process in described.items() if process.supervises
@@ -174,16 +174,16 @@ class TreeReader:
 
     async def _read_children(
         self, level: Mapping[Pid, Pid | None], known: Mapping[Pid, _Process], process_count: int
-    ) -> dict[Pid, _Links]:
+    ) -> dict[Pid, _SupervisorChildren]:
         """Return the children of each supervisor at one depth of the supervision tree. `level` maps
         each of these supervisors to its parent.
         """
-        wide: dict[Pid, _Links] = {}
+        wide: dict[Pid, _SupervisorChildren] = {}
         for process in level:
             if process in known and known[process].heap > LARGE_HEAP:
-                active = _active_count(await self._serve(count_children_of(process)))
+                active = _parse_active_child_count(await self._serve(count_children_call(process)))
                 if not 0 <= active <= WIDE:
-                    wide[process] = _Links(active, [])
+                    wide[process] = _SupervisorChildren(active, [])
         if wide:
             sampled, parents = await self._evaluate(SAMPLED, max(1, process_count // 2), 2)
             for process, parent in zip(sampled, parents, strict=False):
@@ -203,7 +203,9 @@ class TreeReader:
             process: links for process in level if (links := (wide | narrow_links).get(process))
         }
 
-    def _children_from_links(self, total: Term, first: Term, parent: Pid | None) -> _Links:
+    def _children_from_links(
+        self, link_count: Term, first: Term, parent: Pid | None
+    ) -> _SupervisorChildren:
         """Derive a supervisor's children from its process links. Links to ports, to remote
         processes and to the supervisor's parent are ignored.
         """
@@ -214,9 +216,11 @@ class TreeReader:
             if isinstance(link, Pid) and link.node == self._node and link != parent
         ]
         excluded = max(len(linked) - len(local_pids), parent is not None)
-        return _Links(total - excluded if isinstance(total, int) else len(local_pids), local_pids)
+        return _SupervisorChildren(
+            link_count - excluded if isinstance(link_count, int) else len(local_pids), local_pids
+        )
 
-    async def _describe_processes(self, pids: list[Pid]) -> dict[Pid, _Process]:
+    async def _read_process_details(self, pids: list[Pid]) -> dict[Pid, _Process]:
         """Return the details of the given processes, omitting those that have exited."""
         infos, initial_calls = await self._evaluate(DESCRIBED_SUPERVISED, [*pids], 2)
         return {
@@ -259,7 +263,7 @@ class TreeReader:
             yield from self._walk_tree(tree, pid, depth + 1)
 
 
-def _active_count(response: CallAnswer | None) -> int:
+def _parse_active_child_count(response: CallAnswer | None) -> int:
     """Return the number of active children in a `count_children` response, or -1 if it is missing."""
     counts = parse_property_list(response) if isinstance(response, list) else {}
     active = counts.get("active")
@@ -268,7 +272,7 @@ def _active_count(response: CallAnswer | None) -> int:
 
 def _parse_process(info: Mapping[str, Term], translated_call: Term) -> _Process:
     initial_call = resolve_initial_call(info, translated_call)
-    code, supervises = function_text(initial_call), False
+    code, supervises = format_mfa(initial_call), False
     match initial_call:
         case (Atom() as module, Atom() as function, _) if module in SUPERVISORS:
             code, supervises = plain_name(function), True
@@ -279,7 +283,7 @@ def _parse_process(info: Mapping[str, Term], translated_call: Term) -> _Process:
             pass
     queue, heap = info.get("message_queue_len"), info.get("total_heap_size")
     return _Process(
-        registered(info),
+        get_registered_name(info),
         code,
         supervises,
         queue if isinstance(queue, int) else 0,

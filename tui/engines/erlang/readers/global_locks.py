@@ -16,9 +16,15 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.commands import shell_of
+from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.terms import ErlangRef, Pid
-from tui.engines.erlang.replies import Answers, as_integer, format_term, items, selected_rows
+from tui.engines.erlang.replies import (
+    Answers,
+    as_integer,
+    format_term,
+    items,
+    parse_ets_select_rows,
+)
 from tui.engines.erlang.rpc.calls import APPLICATION_LOCKS, REGISTRY_LOCK, CallAnswer
 from tui.engines.erlang.runtime_state import GlobalLock
 from tui.engines.findings import CandidateFinding
@@ -44,7 +50,7 @@ class LockTracker:
 
     def update(self, registry: CallAnswer, others: CallAnswer) -> tuple[GlobalLock, ...] | None:
         """Return the locks in the responses to `LOCK_CALLS`, or None if they are unreadable."""
-        other_rows = selected_rows(others)
+        other_rows = parse_ets_select_rows(others)
         if not isinstance(registry, list) or other_rows is None:
             return None
         now = self._clock()
@@ -81,7 +87,7 @@ def find_stuck_locks(answers: Answers) -> Iterator[CandidateFinding]:
     if registry_lock := next((lock for lock in locks if lock.is_registry_lock), None):
         impact = "Registrations of global names hang"
         cause = f"{_format_holder(registry_lock)} holds the cluster-wide lock of `global`"
-        yield _candidate(answers, registry_lock, impact, cause, "global-lock-held")
+        yield _stuck_lock_finding(answers, registry_lock, impact, cause, "global-lock-held")
     own_locks = [lock for lock in locks if not lock.is_registry_lock]
     resources = {(lock.resource, lock.holder, lock.node) for lock in own_locks}
     waiters = [state.lock_waiters for state in answers.values()]
@@ -91,19 +97,19 @@ def find_stuck_locks(answers: Answers) -> Iterator[CandidateFinding]:
         cause = f"{_format_holder(lock)} holds the lock on `{lock.resource}`"
         if len(resources) > 1:
             cause += f", and other processes hold {counted(len(resources) - 1, 'lock')}"
-        yield _candidate(answers, lock, impact, cause, "application-lock-held")
+        yield _stuck_lock_finding(answers, lock, impact, cause, "application-lock-held")
 
 
 def _format_holder(lock: GlobalLock) -> str:
     return f"{lock.holder} on {lock.node}"
 
 
-def _candidate(
+def _stuck_lock_finding(
     answers: Answers, lock: GlobalLock, impact: str, cause: str, subcode: str
 ) -> CandidateFinding:
     # The advice is never to kill the holder. It can be a process of `global`, whose exit stops the
     # node.
-    command = shell_of(answers.get(lock.node)).stack_trace(lock.holder)
+    command = shell_language_of(answers.get(lock.node)).format_stack_trace_call(lock.holder)
     step = f"to see what it is waiting for, run {command} there"
     finding = Finding(
         "writes-refused", impact, cause, (lock.node,), next_step=step, subcode=subcode

@@ -84,7 +84,7 @@ class LibraryState(Struct, frozen=True):
     """The names of the Phoenix.PubSub instances."""
 
 
-def library_lines(libraries: LibraryState) -> Iterator[tuple[str, str]]:
+def library_detail_rows(libraries: LibraryState) -> Iterator[tuple[str, str]]:
     """Yield a (label, value) line for each library instance."""
     for horde in libraries.hordes:
         yield f"Horde {strip_elixir_prefix(horde.name)}", _format_horde(horde)
@@ -106,7 +106,7 @@ def library_lines(libraries: LibraryState) -> Iterator[tuple[str, str]]:
         )
 
 
-def libraries_read(libraries: LibraryState) -> set[str]:
+def detected_library_names(libraries: LibraryState) -> set[str]:
     """Return the names of the library applications whose state was read."""
     states = {
         "horde": libraries.hordes,
@@ -178,7 +178,7 @@ Spell = Callable[[Term], str]
 """A function that formats any term as a display name."""
 
 
-class Servers:
+class BackoffServerCaller:
     """Calls server processes on a node, and backs off from those that don't respond."""
 
     def __init__(self, send_calls: Ask, clock: Callable[[], float]) -> None:
@@ -214,7 +214,7 @@ class LibraryReader:
         self._node = node
         self._call = send_calls
         self._format_name = format_name
-        self._servers = Servers(send_calls, clock)
+        self._servers = BackoffServerCaller(send_calls, clock)
 
     async def read(
         self, registered: Collection[Atom], applications: Collection[str]
@@ -252,7 +252,7 @@ class LibraryReader:
 
     async def _read_swarm(self) -> ClusterNames:
         return await self._read_names(
-            remote_calls.table_size(SWARM_TABLE), remote_calls.SWARM_NAMES
+            remote_calls.table_size_call(SWARM_TABLE), remote_calls.SWARM_NAMES
         )
 
     async def _read_names(self, size: RemoteCall, list_call: RemoteCall) -> ClusterNames:
@@ -283,15 +283,15 @@ class LibraryReader:
         """
         shards = [shard for n in range(SHARDS_MAX) if (shard := f"{name}_shard{n}") in names]
         tables = [Atom(shard) for shard in shards]
-        totals = await self._call([remote_calls.table_size(table) for table in tables])
+        totals = await self._call([remote_calls.table_size_call(table) for table in tables])
         local_counts = await self._call(
-            [remote_calls.count_local_presences(table) for table in tables]
+            [remote_calls.presence_count_call(table) for table in tables]
         )
         return Tracker(str(name), _sum_counts(totals), _sum_counts(local_counts), len(shards))
 
     async def _read_topologies(self, name: Atom) -> list[Topology]:
         """Return the running topologies, which are the children of a libcluster supervisor."""
-        children = await self._servers.call(remote_calls.children_of(name))
+        children = await self._servers.call(remote_calls.which_children_call(name))
         topologies: list[Topology] = []
         for child in children[:ASKED_MAX] if isinstance(children, list) else []:
             match child:

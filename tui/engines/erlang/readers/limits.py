@@ -31,29 +31,29 @@ USAGE_CALLS: Final = tuple(
 FILE_LIMIT_CALL: Final = system("check_io")
 
 
-class _Limit(NamedTuple):
+class _ResourceLimit(NamedTuple):
     noun: str
     consequence: str
     next_step: str
 
 
-_LIMITS: Final[dict[Resource, _Limit]] = {
-    "atoms": _Limit(
+_LIMITS: Final[dict[Resource, _ResourceLimit]] = {
+    "atoms": _ResourceLimit(
         "atoms",
         "the node crashes at the limit",
         "restart it, and stop the code that creates atoms or raise +t",
     ),
-    "processes": _Limit(
+    "processes": _ResourceLimit(
         "processes",
         "no process can start at the limit",
         "stop leaked processes, or restart it with a higher +P",
     ),
-    "ports": _Limit(
+    "ports": _ResourceLimit(
         "ports",
         "no socket can be opened at the limit",
         "close leaked sockets, or restart it with a higher +Q",
     ),
-    "files": _Limit(
+    "files": _ResourceLimit(
         "file descriptors",
         "no socket or file can be opened at the limit",
         "close leaked sockets, or restart it with a higher limit of open files",
@@ -88,12 +88,12 @@ def parse_usage(responses: Sequence[CallAnswer], file_limit: int = 0) -> tuple[R
     return atoms, processes, ports
 
 
-def lacks_atoms(usage: Sequence[ResourceUse]) -> bool:
+def is_low_on_atoms(usage: Sequence[ResourceUse]) -> bool:
     """Return whether fewer than `ATOM_RESERVE` atoms are free."""
     return any(use.resource == "atoms" and use.limit - use.used < ATOM_RESERVE for use in usage)
 
 
-def find_near_limits(answers: Answers) -> Iterator[Finding]:
+def find_resources_near_limit(answers: Answers) -> Iterator[Finding]:
     """Yield a finding for each nearly exhausted resource on each node.
 
     The findings are sorted by the percentage in use, highest first.

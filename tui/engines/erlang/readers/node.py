@@ -14,9 +14,9 @@ from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.node_details import ErlangAnswers, ProcessCount
 from tui.engines.erlang.rabbitmq.reader import read_broker
-from tui.engines.erlang.readers.applications import TreeReader
+from tui.engines.erlang.readers.applications import SupervisionTreeReader
 from tui.engines.erlang.readers.global_locks import LOCK_CALLS, LockTracker, parse_waiter_count
-from tui.engines.erlang.readers.libraries import LibraryReader, Servers
+from tui.engines.erlang.readers.libraries import BackoffServerCaller, LibraryReader
 from tui.engines.erlang.readers.limits import (
     FILE_LIMIT_CALL,
     USAGE_CALLS,
@@ -24,19 +24,19 @@ from tui.engines.erlang.readers.limits import (
     parse_usage,
 )
 from tui.engines.erlang.readers.processes import ProcessReader
-from tui.engines.erlang.readers.stopped_applications import StoppedReader, pairs
+from tui.engines.erlang.readers.stopped_applications import ApplicationStatusReader, pairs
 from tui.engines.erlang.replies import (
     LISTED_MAX,
     as_integer,
+    as_pids,
     atoms,
+    charlist_to_str,
     clamp_integer,
     format_term,
     items,
     mnesia_lock,
     mnesia_tables,
     node_names,
-    pids,
-    text,
     versions,
 )
 from tui.engines.erlang.rpc import calls as remote_calls
@@ -90,8 +90,8 @@ class NodeReader:
         self.connects_all = True
         self.processes = ProcessReader(self._run)
         self._libraries = LibraryReader(name, call, clock, format_term)
-        servers = Servers(lambda requests: call(requests, PROCESSES_WITHIN_S), clock)
-        self._trees = TreeReader(name, self._run, servers.call)
+        servers = BackoffServerCaller(lambda requests: call(requests, PROCESSES_WITHIN_S), clock)
+        self._trees = SupervisionTreeReader(name, self._run, servers.call)
         self._locks = LockTracker(clock)
         self._due: dict[str, float] = {}
         self._file_limit = 0
@@ -113,21 +113,21 @@ class NodeReader:
     def is_first_scan_running(self) -> bool:
         return not self._scanned and self._scan_task is not None and not self._scan_task.done()
 
-    def start_scan(self) -> None:
+    def start_process_scan(self) -> None:
         """Start a scan of the node's processes in the background, if one is due."""
         is_idle = self._scan_task is None or self._scan_task.done()
         if is_idle and self.is_due("processes", self._scan_interval_s):
             name = f"processes of {self.name}"
             self._scan_task = asyncio.create_task(self._scan_processes(), name=name)
 
-    async def stop_scan(self) -> None:
+    async def stop_process_scan(self) -> None:
         scan_task, self._scan_task = self._scan_task, None
         if scan_task is not None:
             scan_task.cancel()
             await asyncio.wait([scan_task])
 
     async def _run(self, expression: Term, variables: list[Term]) -> CallAnswer:
-        request = remote_calls.program(expression, variables)
+        request = remote_calls.eval_program_call(expression, variables)
         return (await self._call([request], PROCESSES_WITHIN_S))[0]
 
     async def _scan_processes(self) -> None:
@@ -138,10 +138,10 @@ class NodeReader:
         try:
             await self._count_lock_waiters()
             if self.is_due("tables", SLOW_POLL_EVERY_S):
-                await self._read_tables()
+                await self._read_ets_tables()
             self.responses.busiest = await self.processes.read(self.responses.processes)
             self.responses.waits = self.processes.waits
-            self._record_scan()
+            self._record_scan_coverage()
             self._scan_interval_s = PROCESSES_EVERY_S
         except ErlangError:  # If the whole node is unresponsive, the next poll detects that.
             self.record_check(_QUEUES, False, "the scan of the processes timed out")
@@ -160,7 +160,7 @@ class NodeReader:
             self._due["trees"] = self._clock() + PROCESSES_RETRY_S
         self._scanned = True
 
-    def _record_scan(self) -> None:
+    def _record_scan_coverage(self) -> None:
         """Record whether the process scans have examined every process on the node at least once."""
         if not self.responses.busiest:
             self.record_check(_QUEUES, self._scanned_count > 0)
@@ -196,7 +196,7 @@ class NodeReader:
                 *CONNECT_ALL_CALLS,
             ]
         )
-        state.release, state.version = text(responses[0]), text(responses[1])
+        state.release, state.version = charlist_to_str(responses[0]), charlist_to_str(responses[1])
         state.processes_max, state.schedulers = as_integer(responses[2]), as_integer(responses[3])
         start_time = as_integer(responses[4]) + as_integer(responses[5])
         state.tick_s = as_integer(responses[6])
@@ -211,10 +211,10 @@ class NodeReader:
         self._file_limit = parse_file_limit(files)
         state.usage = parse_usage(usage, self._file_limit)
         state.started_at = as_integer(
-            (await self._call([remote_calls.in_microseconds(start_time)]))[0]
+            (await self._call([remote_calls.to_microseconds_call(start_time)]))[0]
         )
 
-    async def read_applications(self, stopped: StoppedReader) -> None:
+    async def read_applications(self, stopped: ApplicationStatusReader) -> None:
         state = self.responses
         state.broker, state.broker_skipped = await read_broker(self.name, self._call)
         state.applications = versions((await self._call([remote_calls.APPLICATIONS]))[0])
@@ -237,7 +237,7 @@ class NodeReader:
         state = self.responses
         tables = remote_calls.NAMES_TABLE, remote_calls.GROUPS_TABLE, remote_calls.LOST_TABLE
         registered, names, groups, lost = await self._call(
-            [remote_calls.REGISTERED, *map(remote_calls.table_size, tables)]
+            [remote_calls.REGISTERED, *map(remote_calls.table_size_call, tables)]
         )
         if 0 < as_integer(lost) <= COUNTED_MAX:
             pairs = (await self._call([remote_calls.LOST]))[0]
@@ -245,14 +245,14 @@ class NodeReader:
         registered_names = atoms(registered)
         on_registered(registered)
         state.names_total, state.names = await self._read_name_counts(
-            names, remote_calls.NAMES, remote_calls.global_whereis
+            names, remote_calls.NAMES, remote_calls.global_whereis_call
         )
         state.groups_total, state.groups = await self._read_name_counts(
-            groups, remote_calls.GROUPS, remote_calls.members_of
+            groups, remote_calls.GROUPS, remote_calls.group_members_call
         )
         state.libraries = await self._libraries.read(registered_names, state.applications)
 
-    async def _read_tables(self) -> None:
+    async def _read_ets_tables(self) -> None:
         """Read the largest ETS tables and the port count."""
         state = self.responses
         state.ports, state.ports_max, word_size = map(
@@ -264,7 +264,7 @@ class NodeReader:
                 state.tables = as_integer(count)
                 named = [
                     (format_term(t), clamp_integer(n * word_size))
-                    for n, t in _table_rows(largest_rows)
+                    for n, t in _parse_table_sizes(largest_rows)
                 ]
                 state.largest = tuple(named[:LISTED_MAX])
             case _:
@@ -333,12 +333,12 @@ class NodeReader:
         self, names: Iterable[Term], responses: Iterable[CallAnswer]
     ) -> Iterable[ProcessCount]:
         for name, response in zip(names, responses, strict=True):
-            processes = [response] if isinstance(response, Pid) else pids(response)
+            processes = [response] if isinstance(response, Pid) else as_pids(response)
             local_count = sum(1 for process in processes if process.node == self.name)
             yield ProcessCount(format_term(name), local_count, len(processes))
 
 
-def _table_rows(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
+def _parse_table_sizes(rows: list[Term]) -> Iterator[tuple[int, Atom]]:
     """Yield the size and name of each named table in `[{Words, Table}, ...]`."""
     for row in rows:
         match row:
@@ -352,6 +352,6 @@ def _parse_distribution(long_names: CallAnswer, protocol_flag: CallAnswer) -> Di
     settings = Distribution(long_names == "true" if long_names in ("true", "false") else None)
     match protocol_flag:
         case ("ok", [[protocol, *_], *_]):
-            return settings._replace(protocol=text(protocol))
+            return settings._replace(protocol=charlist_to_str(protocol))
         case _:
             return settings

@@ -281,7 +281,7 @@ def resolve_initial_call(info: Mapping[str, Term], translated_call: Term) -> Ter
     )
 
 
-def registered(info: Mapping[str, Term]) -> str:
+def get_registered_name(info: Mapping[str, Term]) -> str:
     """Return a process's registered name, or an empty string if it has none."""
     name = info.get("registered_name")
     return plain_name(name) if isinstance(name, Atom) else ""
@@ -292,16 +292,16 @@ def _parse_process_row(process: Pid, info: list[Term], initial_call: Term, rate:
     queue, memory = (properties.get(item) for item in ("message_queue_len", "memory"))
     return ProcessRow(
         process=format_pid(process),
-        name=registered(properties),
-        initial_call=function_text(resolve_initial_call(properties, initial_call)),
-        now=function_text(properties.get("current_function")),
+        name=get_registered_name(properties),
+        initial_call=format_mfa(resolve_initial_call(properties, initial_call)),
+        now=format_mfa(properties.get("current_function")),
         queue=queue if isinstance(queue, int) else 0,
         memory=memory if isinstance(memory, int) else 0,
         reductions=rate,
     )
 
 
-def function_text(term: Term | None) -> str:
+def format_mfa(term: Term | None) -> str:
     """Format a function as `module:function/arity`, or as `Module.function/arity` for Elixir."""
     match term:
         case (Atom() as module, Atom() as function, int(arity)):

@@ -65,7 +65,7 @@ class NodeApplications(Struct, frozen=True):
     """Whether Mnesia is stopped and has a schema on the node's disk."""
 
 
-class StoppedReader:
+class ApplicationStatusReader:
     """A reader for the status of one node's applications. It remembers which applications have run
     before, even after the node restarts.
     """
@@ -92,12 +92,12 @@ class StoppedReader:
             return None
         running = dict(pairs(sections["running"]))
         runs = [str(name) for name, process in running.items() if isinstance(process, Pid)]
-        elsewhere = _names(_unwrap_setting(distributed)) | {
+        elsewhere = _parse_application_names(_unwrap_setting(distributed)) | {
             str(name) for name, location in running.items() if isinstance(location, tuple)
         }
         # Collect the applications that are about to start or lack permission to start.
-        starting = _names(sections.get("starting", []))
-        waiting = starting | _names(sections.get("start_p_false", []))
+        starting = _parse_application_names(sections.get("starting", []))
+        waiting = starting | _parse_application_names(sections.get("start_p_false", []))
         waiting |= {
             str(name) for name, allowed in pairs(_unwrap_setting(permitted)) if allowed == "false"
         }
@@ -106,13 +106,13 @@ class StoppedReader:
         crashed = {
             name for name, start_type in started.items() if start_type == "temporary"
         } - active
-        idle = _names(sections["loaded"]) - active - {*started} - TOOLS
+        idle = _parse_application_names(sections["loaded"]) - active - {*started} - TOOLS
         # Applications start one at a time, so the others may only be waiting for their turn.
         ran = () if starting else self._seen_running
         stopped = tuple(name for name in ran if name not in active and name not in started)
         left_code = set[str]()
         if mode == "interactive" and "mix" not in active:
-            left_code = await self._with_loaded_callback(
+            left_code = await self._filter_callback_loaded(
                 sorted(idle.difference(stopped))[:SOUGHT_MAX]
             )
         self._seen_running = tuple(
@@ -129,7 +129,7 @@ class StoppedReader:
             schema_kept=has_schema,
         )
 
-    async def _with_loaded_callback(self, names: list[str]) -> set[str]:
+    async def _filter_callback_loaded(self, names: list[str]) -> set[str]:
         """Return the given applications whose callback module is loaded."""
         modules = await self._call([remote_calls.callback_module_of(Atom(name)) for name in names])
         callback_modules = {
@@ -140,7 +140,7 @@ class StoppedReader:
             and isinstance(callback[0], Atom)
         }
         loaded = await self._call(
-            [remote_calls.is_loaded(module) for module in callback_modules.values()]
+            [remote_calls.module_loaded_call(module) for module in callback_modules.values()]
         )
         return {
             name
@@ -153,11 +153,11 @@ class StoppedReader:
         setting, flags = await self._call(
             [remote_calls.MNESIA_DIRECTORY, remote_calls.MNESIA_FLAGS]
         )
-        directory = _term_to_text(_unwrap_setting(setting)) or _flag_value(
+        directory = _term_to_text(_unwrap_setting(setting)) or _mnesia_flag_value(
             _unwrap_setting(flags), "dir"
         )
         (exists,) = await self._call(
-            [remote_calls.schema_file(directory or f"Mnesia.{self._node}")]
+            [remote_calls.schema_file_check_call(directory or f"Mnesia.{self._node}")]
         )
         return exists == "true"
 
@@ -173,7 +173,7 @@ def pairs(response: CallAnswer) -> list[tuple[Atom, Term]]:
     ]
 
 
-def _names(response: CallAnswer) -> frozenset[str]:
+def _parse_application_names(response: CallAnswer) -> frozenset[str]:
     return frozenset(str(name) for name, _ in pairs(response))
 
 
@@ -191,7 +191,7 @@ def _term_to_text(value: Term) -> str:
     )
 
 
-def _flag_value(groups: Term, name: str) -> str:
+def _mnesia_flag_value(groups: Term, name: str) -> str:
     """Return the value of the command-line flag `-mnesia NAME VALUE`, without its quotes."""
     for group in groups if isinstance(groups, list) else []:
         arguments = (

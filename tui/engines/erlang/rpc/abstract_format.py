@@ -55,7 +55,7 @@ def call(module: str, function: str, *arguments: Term) -> Term:
     return (Atom("call"), 1, remote, list(arguments))
 
 
-def function_reference(module: str, function: str, arity: int) -> Term:
+def fun_reference_expr(module: str, function: str, arity: int) -> Term:
     """Return the Erlang syntax tree (abstract form) for `fun Module:Function/Arity`."""
     assert (module, function, arity) in READS
     reference = (Atom("function"), literal(Atom(module)), literal(Atom(function)), literal(arity))
@@ -83,7 +83,7 @@ def process_info(item: str) -> Term:
     """Build an Erlang expression that calls `process_info` for one item on each process. The result
     for a process is `{Item, Value}`, or `undefined` if the process has exited.
     """
-    info = function_reference("erlang", "process_info", 2)
+    info = fun_reference_expr("erlang", "process_info", 2)
     return call("lists", "zipwith", info, variable("Some"), repeated(Atom(item)))
 
 
@@ -95,19 +95,19 @@ def process_values(item: str, default: Constant = 0) -> Term:
     """
     defaults = repeated((Atom(item), default))
     infos = call(
-        "lists", "zipwith", function_reference("erlang", "max", 2), process_info(item), defaults
+        "lists", "zipwith", fun_reference_expr("erlang", "max", 2), process_info(item), defaults
     )
-    return call("lists", "zipwith", function_reference("erlang", "element", 2), repeated(2), infos)
+    return call("lists", "zipwith", fun_reference_expr("erlang", "element", 2), repeated(2), infos)
 
 
-def elements(index: int, name: str) -> Term:
+def tuple_elements_expr(index: int, name: str) -> Term:
     """Return an expression that extracts the element at `index` from each tuple in the list
     variable `name`.
     """
     return call(
         "lists",
         "zipwith",
-        function_reference("erlang", "element", 2),
+        fun_reference_expr("erlang", "element", 2),
         repeated(index),
         variable(name),
     )

@@ -4,7 +4,7 @@ Every function in `ALLOWED` is read-only. `erlang:statistics/1` is allowed only 
 reset a since-last-call counter. The only permitted change removes the inspector's own name from a
 hash ring (see `hash_rings`).
 
-`call_bytes` is the only function that encodes a call, and it rejects
+`encode_call` is the only function that encodes a call, and it rejects
 calls that are not on the list. `ErlangLink` sends only these calls and ticks. Calls go to `rex`,
 the server behind OTP's `rpc` module, which runs each call in a separate process.
 """
@@ -60,7 +60,7 @@ class ForbiddenError(Exception):
     """Raised for a call that is not on the allow list. It indicates a bug in masterless."""
 
 
-def _ending_with(*names: str) -> tuple[Arguments, ...]:
+def _allow_last_argument(*names: str) -> tuple[Arguments, ...]:
     """Return an allow-list entry that requires the last argument to be one of the given atoms."""
     return tuple((Atom(name),) for name in names)
 
@@ -141,7 +141,7 @@ LOCKS_MAX: Final = 50
 """Maximum number of application locks that are read from the lock table of `global`."""
 
 
-def _select_locks(operator: str) -> Arguments:
+def _lock_query_arguments(operator: str) -> Arguments:
     """Return the arguments for a query that selects the resource and the holders of each matching
     `global` lock.
 
@@ -152,15 +152,15 @@ def _select_locks(operator: str) -> Arguments:
     return Atom("global_locks"), [(row, [guard], [((Atom("$1"), Atom("$2")),)])]
 
 
-REGISTRY_LOCK: Final = RemoteCall("ets", "select", _select_locks("=:="))
-APPLICATION_LOCKS: Final = RemoteCall("ets", "select", (*_select_locks("=/="), LOCKS_MAX))
+REGISTRY_LOCK: Final = RemoteCall("ets", "select", _lock_query_arguments("=:="))
+APPLICATION_LOCKS: Final = RemoteCall("ets", "select", (*_lock_query_arguments("=/="), LOCKS_MAX))
 ALARMS_TIMEOUT_MS: Final = 1_000
 ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("erlang", "nodes", 0): ANYTHING,
-    ("erlang", "nodes", 1): _ending_with("known", "connected"),
-    ("erlang", "statistics", 1): _ending_with("run_queue"),
+    ("erlang", "nodes", 1): _allow_last_argument("known", "connected"),
+    ("erlang", "statistics", 1): _allow_last_argument("run_queue"),
     ("erlang", "memory", 0): ANYTHING,
-    ("erlang", "system_info", 1): _ending_with(
+    ("erlang", "system_info", 1): _allow_last_argument(
         "otp_release",
         "version",
         "process_count",
@@ -181,7 +181,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("application", "which_applications", 0): ANYTHING,
     # Lists the loaded, started and running applications, and how each was started.
     ("application", "info", 0): ANYTHING,
-    ("application", "get_key", 2): _ending_with("mod"),
+    ("application", "get_key", 2): _allow_last_argument("mod"),
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
@@ -192,7 +192,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ),
     ("code", "get_mode", 0): ANYTHING,
     ("erlang", "module_loaded", 1): ANYTHING,
-    ("init", "get_argument", 1): _ending_with("connect_all", "mnesia", "proto_dist"),
+    ("init", "get_argument", 1): _allow_last_argument("connect_all", "mnesia", "proto_dist"),
     ("net_kernel", "longnames", 0): ANYTHING,
     ("net_kernel", "get_net_ticktime", 0): ANYTHING,
     ("global", "registered_names", 0): ANYTHING,
@@ -201,10 +201,10 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("pg", "get_members", 1): ANYTHING,
     ("pg", "which_groups", 1): ((PUBSUB_SCOPE,),),
     ("pg", "get_members", 2): ANYTHING,
-    ("erlang", "process_info", 2): _ending_with("message_queue_len", "links"),
+    ("erlang", "process_info", 2): _allow_last_argument("message_queue_len", "links"),
     ("net_kernel", "nodes_info", 0): ANYTHING,
-    ("ets", "lookup", 2): _ending_with("ring"),
-    ("mnesia", "system_info", 1): _ending_with("db_nodes", "tables"),
+    ("ets", "lookup", 2): _allow_last_argument("ring"),
+    ("mnesia", "system_info", 1): _allow_last_argument("db_nodes", "tables"),
     # Returns the function that started a process, as OTP recorded it.
     ("proc_lib", "translate_initial_call", 1): ANYTHING,
     # For libcluster's supervisor, this lists topologies and strategies without their configuration.
@@ -219,7 +219,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("Elixir.Horde.Registry", "select", 2): ((HORDE_NAMES,), (LOCAL_HORDE_NAMES,)),
     # In Swarm 3.4, this returns the whole registry, so it is called only if the table is small.
     ("Elixir.Swarm", "registered", 0): ANYTHING,
-    ("ets", "info", 2): _ending_with("size"),
+    ("ets", "info", 2): _allow_last_argument("size"),
     ("ets", "select_count", 2): ((LOCAL_PRESENCES,),),
     ("ets", "select", 2): (
         (LOST_TABLE, LOST_NODES),
@@ -291,7 +291,7 @@ def system(item: str) -> RemoteCall:
     return RemoteCall("erlang", "system_info", (Atom(item),))
 
 
-def in_microseconds(native_time: int) -> RemoteCall:
+def to_microseconds_call(native_time: int) -> RemoteCall:
     """Return a call that converts a time from the node's native unit to microseconds."""
     return RemoteCall(
         "erlang", "convert_time_unit", (native_time, Atom("native"), Atom("microsecond"))
@@ -309,21 +309,21 @@ def callback_module_of(application: Atom) -> RemoteCall:
     return RemoteCall("application", "get_key", (application, Atom("mod")))
 
 
-def is_loaded(module: Atom) -> RemoteCall:
+def module_loaded_call(module: Atom) -> RemoteCall:
     return RemoteCall("erlang", "module_loaded", (module,))
 
 
-def schema_file(directory: str) -> RemoteCall:
+def schema_file_check_call(directory: str) -> RemoteCall:
     """Return a call that checks whether a directory on the node contains Mnesia's schema."""
     return RemoteCall("filelib", "is_regular", ([*map(ord, f"{directory}{SCHEMA_FILE}")],))
 
 
-def global_whereis(name: Term) -> RemoteCall:
+def global_whereis_call(name: Term) -> RemoteCall:
     """Return a call that looks up the process of a globally registered name."""
     return RemoteCall("global", "whereis_name", (name,))
 
 
-def members_of(group: Term) -> RemoteCall:
+def group_members_call(group: Term) -> RemoteCall:
     """Return a call that lists the members of a process group on all nodes."""
     return RemoteCall("pg", "get_members", (group,))
 
@@ -335,23 +335,23 @@ def initial_call_of(process: Pid) -> RemoteCall:
     return RemoteCall("proc_lib", "translate_initial_call", (process,))
 
 
-def children_of(supervisor: Atom) -> RemoteCall:
+def which_children_call(supervisor: Atom) -> RemoteCall:
     return RemoteCall("supervisor", "which_children", (supervisor,))
 
 
-def count_children_of(supervisor: Pid) -> RemoteCall:
+def count_children_call(supervisor: Pid) -> RemoteCall:
     """Return a call that counts a supervisor's children, as `[{Kind, Count}, ...]`."""
     return RemoteCall("supervisor", "count_children", (supervisor,))
 
 
-def horde_members(horde: Atom) -> RemoteCall:
+def horde_members_call(horde: Atom) -> RemoteCall:
     """Return a call that lists the members of a Horde registry or supervisor. The name must belong
     to a Horde process.
     """
     return RemoteCall("Elixir.Horde.Cluster", "members", (horde,))
 
 
-def horde_children(horde: Atom) -> RemoteCall:
+def horde_child_count_call(horde: Atom) -> RemoteCall:
     """Return a call that counts a Horde supervisor's children on the called node."""
     local_supervisor = Atom(
         f"{horde[: ATOM_MAX - len(LOCAL_SUPERVISOR_SUFFIX)]}{LOCAL_SUPERVISOR_SUFFIX}"
@@ -359,24 +359,24 @@ def horde_children(horde: Atom) -> RemoteCall:
     return RemoteCall("Elixir.Horde.ProcessesSupervisor", "count_children", (local_supervisor,))
 
 
-def horde_count(registry: Atom) -> RemoteCall:
+def horde_name_count_call(registry: Atom) -> RemoteCall:
     """Return a call that counts the names in a Horde registry."""
     return RemoteCall("Elixir.Horde.Registry", "count", (registry,))
 
 
-def table_size(table: Atom) -> RemoteCall:
+def table_size_call(table: Atom) -> RemoteCall:
     """Return a call that counts the rows of an ETS table."""
     return RemoteCall("ets", "info", (table, Atom("size")))
 
 
-def count_local_presences(table: Atom) -> RemoteCall:
+def presence_count_call(table: Atom) -> RemoteCall:
     """Build a remote call that counts the presences in one Phoenix tracker shard. Only the
     presences of the node that receives the call are counted.
     """
     return RemoteCall("ets", "select_count", (table, LOCAL_PRESENCES))
 
 
-def ring_members(table: Atom) -> RemoteCall:
+def ring_members_call(table: Atom) -> RemoteCall:
     """Return the call that lists the members of the libring ring in an ETS table."""
     return RemoteCall("ets", "select", (table, RING_MEMBERS))
 
@@ -389,28 +389,28 @@ def remove_from_ring(table: Atom, member: str) -> RemoteCall:
 LOST: Final = RemoteCall("ets", "select", (LOST_TABLE, LOST_NODES))
 
 
-def program(expression: Term, variables: list[Term]) -> RemoteCall:
+def eval_program_call(expression: Term, variables: list[Term]) -> RemoteCall:
     """Return a call that evaluates one of `PROGRAMS` with the bindings `[{Name, Value}, ...]`."""
     return RemoteCall("erl_eval", "expr", (expression, variables))
 
 
-def relayed_boot_progress(node: str) -> RemoteCall:
+def relayed_boot_progress_call(node: str) -> RemoteCall:
     """Return the call with which a peer of `node` reads the progress of that node's boot."""
     bindings: list[Term] = [(Atom("Node"), Atom(node)), (Atom("Report"), REPORT_BOOT_PROGRESS)]
-    return program(RELAYED_BOOT_PROGRESS, bindings)
+    return eval_program_call(RELAYED_BOOT_PROGRESS, bindings)
 
 
-READ_BOOT: Final = program(BOOT_PROGRESS, [])
-WATCH_DISCONNECT: Final = program(LEAVE_RINGS_ON_DISCONNECT, [])
+READ_BOOT: Final = eval_program_call(BOOT_PROGRESS, [])
+WATCH_DISCONNECT: Final = eval_program_call(LEAVE_RINGS_ON_DISCONNECT, [])
 
 
-def is_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
+def is_call_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
     """Return whether a call may be sent over a connection that has the node name `inspector`."""
     arguments = request.arguments
     key = (request.module, request.function, len(arguments))
     if key == EVALUATE:
         match arguments:
-            case (_, [("Node", Atom() as node), _]) if request == relayed_boot_progress(node):
+            case (_, [("Node", Atom() as node), _]) if request == relayed_boot_progress_call(node):
                 return True
             case _:
                 return arguments[0] in PROGRAMS or request in (READ_BOOT, WATCH_DISCONNECT)
@@ -427,13 +427,13 @@ def is_allowed(request: RemoteCall, inspector: str | None = None) -> bool:
     return suffixes is None or any(arguments[-len(suffix) :] == suffix for suffix in suffixes)
 
 
-def call_bytes(request: RemoteCall, identity: Pid, reference: ErlangRef) -> bytes:
+def encode_call(request: RemoteCall, identity: Pid, reference: ErlangRef) -> bytes:
     """Encode a call as a length-prefixed distribution message.
 
     Raises ForbiddenError if the call is not on the allow list, and TermError if it can't be
     encoded.
     """
-    if not is_allowed(request, identity.node):
+    if not is_call_allowed(request, identity.node):
         raise ForbiddenError(
             f"{request.module}:{request.function} is not on the allow list of read-only calls"
         )

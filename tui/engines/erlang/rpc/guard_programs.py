@@ -47,7 +47,7 @@ def _clause(patterns: list[Term], *body: Term) -> Term:
     return _form("clause", patterns, [], [*body])
 
 
-def _fun(parameters: list[Term], *body: Term) -> Term:
+def _fun_expr(parameters: list[Term], *body: Term) -> Term:
     return _form("fun", (Atom("clauses"), [_clause(parameters, *body)]))
 
 
@@ -87,7 +87,7 @@ _AWAIT_REPORT: Final = _form(
     literal(RELAY_TIMEOUT_MS),
     [_tuple()],
 )
-RELAYED_BOOT_PROGRESS: Final = _form("call", _fun([], _RELAY, _AWAIT_REPORT), [])
+RELAYED_BOOT_PROGRESS: Final = _form("call", _fun_expr([], _RELAY, _AWAIT_REPORT), [])
 """A program with which a peer reads `BOOT_PROGRESS` from `Node`. `Report` is `REPORT_BOOT_PROGRESS`.
 
     erlang:send({rex, Node}, {'$gen_cast', {cast, erl_eval, expr, [Report, [{'Peer', self()}]], user}},
@@ -104,7 +104,7 @@ _RING_NAME: Final = _form(
 _IS_MEMBER: Final = _apply(
     "lists",
     "all",
-    _fun([variable("Members")], _apply("lists", "member", _ME, variable("Members"))),
+    _fun_expr([variable("Members")], _apply("lists", "member", _ME, variable("Members"))),
     _apply("ets", "select", variable("Name"), literal([(_RING_ROW, [], [_RING_NODES])])),
 )
 _REMOVE: Final = _apply(*REMOVE_NODE[:2], _apply("erlang", "list_to_atom", variable("Ring")), _ME)
@@ -116,7 +116,7 @@ _LEAVE_RINGS: Final = _form(
         _form("generate", _RING_NAME, _list(_apply("erlang", "atom_to_list", variable("Name")))),
     ],
 )
-_WATCH: Final = _fun(
+_WATCH: Final = _fun_expr(
     [],
     _form("match", _ME, _apply("erlang", "node", _apply("erlang", "group_leader"))),
     _apply("erlang", "monitor_node", _ME, _atom("true")),

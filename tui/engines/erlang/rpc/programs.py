@@ -17,13 +17,13 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    elements,
-    function_reference,
+    fun_reference_expr,
     literal,
     process_info,
     process_values,
     repeated,
     selected,
+    tuple_elements_expr,
     variable,
 )
 
@@ -61,7 +61,7 @@ links, which pauses a large supervisor.
 """
 
 
-def _top(values: Term) -> Term:
+def _largest_values_expr(values: Term) -> Term:
     """Return an expression for the `TOP` largest values, as `[{Value, Pid}, ...]`."""
     pairs = call("lists", "zip", values, variable("Some"))
     return call(
@@ -71,7 +71,7 @@ def _top(values: Term) -> Term:
 
 _NOW: Final = call("erlang", "monotonic_time", literal(Atom("microsecond")))
 _DIFFERENCE: Final = call(
-    "lists", "zipwith", function_reference("erlang", "-", 2), variable("After"), variable("Before")
+    "lists", "zipwith", fun_reference_expr("erlang", "-", 2), variable("After"), variable("Before")
 )
 BUSIEST: Final = build_program(
     (
@@ -80,12 +80,12 @@ BUSIEST: Final = build_program(
         ("Count", call("erlang", "length", variable("Some"))),
         ("Began", _NOW),
         ("Before", process_values("reductions")),
-        ("Queues", _top(process_info("message_queue_len"))),
-        ("Memory", _top(process_info("memory"))),
+        ("Queues", _largest_values_expr(process_info("message_queue_len"))),
+        ("Memory", _largest_values_expr(process_info("memory"))),
         ("Slept", call("timer", "sleep", literal(PAUSE_MS))),
         ("Ended", _NOW),
         ("After", process_values("reductions")),
-        ("Work", _top(_DIFFERENCE)),
+        ("Work", _largest_values_expr(_DIFFERENCE)),
         ("Me", call("erlang", "self")),
     ),
     ("Began", "Ended", "Me", "Queues", "Memory", "Work"),
@@ -95,12 +95,12 @@ BUSIEST: Final = build_program(
 """
 
 
-def _describe_program(items: Constant) -> Term:
+def _process_details_program(items: Constant) -> Term:
     """Build an Erlang expression that describes the local processes in the variable `Some`. It
     returns the given `process_info` items and the initial call of each process.
     """
-    infos = function_reference("erlang", "process_info", 2)
-    initial_call = function_reference("proc_lib", "translate_initial_call", 1)
+    infos = fun_reference_expr("erlang", "process_info", 2)
+    initial_call = fun_reference_expr("proc_lib", "translate_initial_call", 1)
     return build_program(
         (
             ("Count", call("erlang", "length", variable("Some"))),
@@ -111,8 +111,8 @@ def _describe_program(items: Constant) -> Term:
     )
 
 
-DESCRIBED: Final = _describe_program(DETAILS)
-DESCRIBED_SUPERVISED: Final = _describe_program(SUPERVISED)
+DESCRIBED: Final = _process_details_program(DETAILS)
+DESCRIBED_SUPERVISED: Final = _process_details_program(SUPERVISED)
 TABLES: Final = build_program(
     (
         ("Some", call("ets", "all")),
@@ -122,12 +122,12 @@ TABLES: Final = build_program(
             call(
                 "lists",
                 "zipwith",
-                function_reference("ets", "info", 2),
+                fun_reference_expr("ets", "info", 2),
                 variable("Some"),
                 repeated(Atom("memory")),
             ),
         ),
-        ("First", _top(variable("Words"))),
+        ("First", _largest_values_expr(variable("Words"))),
     ),
     ("Count", "First"),
 )
@@ -141,7 +141,7 @@ MASTERS: Final = build_program(
             call(
                 "lists",
                 "map",
-                function_reference("application_controller", "get_master", 1),
+                fun_reference_expr("application_controller", "get_master", 1),
                 variable("Some"),
             ),
         ),
@@ -157,14 +157,14 @@ LINKED: Final = build_program(
         ("Links", process_values("links", [])),
         (
             "Counts",
-            call("lists", "map", function_reference("erlang", "length", 1), variable("Links")),
+            call("lists", "map", fun_reference_expr("erlang", "length", 1), variable("Links")),
         ),
         (
             "First",
             call(
                 "lists",
                 "zipwith",
-                function_reference("lists", "sublist", 2),
+                fun_reference_expr("lists", "sublist", 2),
                 variable("Links"),
                 repeated(CHILDREN_MAX),
             ),
@@ -221,7 +221,7 @@ MONITORS: Final = build_program(
             call(
                 "lists",
                 "zipwith",
-                function_reference("lists", "sublist", 2),
+                fun_reference_expr("lists", "sublist", 2),
                 variable("Monitors"),
                 repeated(CHILDREN_MAX),
             ),
@@ -242,10 +242,10 @@ LOCKS: Final = build_program(
         ("Waiting", call("erlang", "length", variable("All"))),
         ("Some", call("lists", "sublist", variable("All"), literal(WAITING))),
         ("Count", call("erlang", "length", variable("Some"))),
-        ("Locks", elements(1, "Some")),
-        ("Tables", elements(1, "Locks")),
-        ("Who", elements(4, "Some")),
-        ("Holders", elements(5, "Some")),
+        ("Locks", tuple_elements_expr(1, "Some")),
+        ("Tables", tuple_elements_expr(1, "Locks")),
+        ("Who", tuple_elements_expr(4, "Some")),
+        ("Holders", tuple_elements_expr(5, "Some")),
     ),
     ("Waiting", "Tables", "Who", "Holders"),
 )

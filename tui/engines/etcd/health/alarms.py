@@ -40,7 +40,7 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
         )
 
 
-def check_errors(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_status_errors(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report the errors in a member's status that no other check recognizes."""
     for id_, member in poll.answers.items():
         if errors := member.status.other_errors:
@@ -74,19 +74,19 @@ def _diagnose_no_space(
             f"{name}'s database is below its quota again ({usage})",
             f"run {disarm_command}",
         )
-    remedy, step = _space_remedy(fullest)
+    remedy, step = _advise_freeing_space(fullest)
     # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
     step += f", {disarm_command}" if remedy == "defragment" else f"; then run {disarm_command}"
     return f"full-{remedy}", f"{name}'s database is full ({usage})", step
 
 
-def _space_remedy(member: EtcdMember) -> tuple[str, str]:
+def _advise_freeing_space(member: EtcdMember) -> tuple[str, str]:
     """Recommend how to free space in a member's full database. Return a reason code and the text of
     the advice.
     """
     if member.status.db_size_in_use < NEARLY_FULL * member.quota:
         return "defragment", "compact, defragment"
-    if member.compacted:
+    if member.is_fully_compacted:
         return "raise-quota", "raise --quota-backend-bytes, or delete keys"
     return "compact", "compact, defragment, or raise --quota-backend-bytes"
 
@@ -102,7 +102,7 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         if status.db_size >= fullest.quota:  # The next write raises the alarm.
             level = "at-quota"
             impact = "All writes after the next one will be rejected"
-        remedy, step = _space_remedy(fullest)
+        remedy, step = _advise_freeing_space(fullest)
         subcode = f"{level}-{remedy}"
         yield CandidateFinding(
             Finding("space-short", impact, usage, (name,), next_step=step, subcode=subcode)

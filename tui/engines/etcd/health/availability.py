@@ -45,7 +45,7 @@ def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
-def check_links(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that respond but that their peers can't connect to.
 
     Replication continues over the member's outgoing connections, but a snapshot needs a new
@@ -54,7 +54,7 @@ def check_links(poll: PollResult) -> Iterator[CandidateFinding]:
     responding = poll.answers.keys() - poll.partitioned
     for id_ in responding:
         lost = [other for other in responding - {id_} if poll.connects(other, id_) is False]
-        near = [other for other in lost if poll.linked(id_, other)]
+        near = [other for other in lost if poll.can_communicate(id_, other)]
         name = poll.names[id_]
         if near:
             impact = f"{joined(poll.names_of(near))} cannot connect to {name}"
@@ -75,7 +75,7 @@ def check_links(poll: PollResult) -> Iterator[CandidateFinding]:
                 yield CandidateFinding(finding, SETTLES_US)
 
 
-def check_hung(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report hung members. All requests hang if the leader or too many members are affected."""
     if not poll.hung:
         return
@@ -87,7 +87,7 @@ def check_hung(poll: PollResult) -> Iterator[CandidateFinding]:
         f"{'does' if one else 'do'} not respond"
     )
     step = f"resume {'it' if one else 'them'} with kill -CONT"
-    if len(left) >= poll.majority and poll.leader not in poll.hung:
+    if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
         short = f"{'it is' if one else 'they are'} paused or hung"
@@ -105,12 +105,12 @@ def check_hung(poll: PollResult) -> Iterator[CandidateFinding]:
         )
         yield CandidateFinding(finding, SETTLES_US, report_at_once=True)
     # Otherwise, `check_quorum` reports the outage.
-    elif len(set(poll.voters) - poll.down) >= poll.majority:
+    elif len(set(poll.voters) - poll.down) >= poll.quorum_size:
         impact = "All writes and linearizable reads hang"
         finding = Finding(
             "queries-refused", impact, cause, tuple(names), next_step=step, subcode="majority-hung"
         )
-        if len(left) >= poll.majority:
+        if len(left) >= poll.quorum_size:
             short = f"the leader {joined(names)} is paused or hung"
             finding = replace(
                 finding,
@@ -123,7 +123,7 @@ def check_hung(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, ELECTION_US, report_at_once=True)
 
 
-def check_latency(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_read_latency(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members on which linearizable reads are slow although there is a quorum."""
     slowness = {id_: m.slowness(poll.at) for id_, m in poll.answers.items() if m.status.leader}
     slow = {id_: longest for id_, (lasts, longest) in slowness.items() if lasts}
@@ -154,7 +154,7 @@ def check_disks(poll: PollResult) -> Iterator[CandidateFinding]:
         return
     names = tuple(poll.names_of(slow))
     fast_voters = set(poll.voters) - poll.down - slow.keys()
-    affects_all = poll.leader in slow or len(fast_voters) < poll.majority
+    affects_all = poll.leader in slow or len(fast_voters) < poll.quorum_size
     impact = "Writes are slow" if affects_all else f"Writes through {join_with_or(names)} are slow"
     short = with_verb(names, "has a slow disk", "have slow disks")
     rounded_us = int(float(f"{max(slow.values()):.1g}"))
@@ -165,7 +165,7 @@ def check_disks(poll: PollResult) -> Iterator[CandidateFinding]:
     yield CandidateFinding(finding)
 
 
-def check_blocked(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_auth_timeouts(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members on which authenticated requests time out.
 
     A member accepts a token only after it has applied the log entry that created the token.
@@ -179,7 +179,7 @@ def check_blocked(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def check_cut_off(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_cut_off_from_leader(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that respond but can't reach the leader that their peers follow."""
     for id_, member in poll.answers.items():
         if poll.leader and not member.status.leader:

@@ -15,22 +15,22 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.checks import check_versions
 from tui.engines.etcd.client import SETTLES_US
-from tui.engines.etcd.health.alarms import check_alarms, check_errors, check_quota
+from tui.engines.etcd.health.alarms import check_alarms, check_quota, check_status_errors
 from tui.engines.etcd.health.availability import (
     NEVER_US,
-    check_blocked,
-    check_cut_off,
+    check_auth_timeouts,
+    check_cut_off_from_leader,
     check_disks,
-    check_hung,
-    check_latency,
-    check_links,
+    check_hung_members,
+    check_peer_links,
     check_quorum,
+    check_read_latency,
 )
 from tui.engines.etcd.health.membership import (
     check_cluster_ids,
     check_learners,
-    check_mismatched,
-    check_missing,
+    check_rejected_members,
+    check_unknown_addresses,
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
@@ -67,9 +67,9 @@ class EtcdHealthChecker:
         """
         self._track_leader(poll)
         checks = (
-            check_quorum, check_hung, check_alarms, check_errors, check_cluster_ids,
-            check_mismatched, check_cut_off, check_blocked, check_disks, check_latency,
-            self._check_lag, self._check_tolerance, check_links, check_missing, check_quota,
+            check_quorum, check_hung_members, check_alarms, check_status_errors, check_cluster_ids,
+            check_rejected_members, check_cut_off_from_leader, check_auth_timeouts, check_disks, check_read_latency,
+            self._check_apply_lag, self._check_fault_tolerance, check_peer_links, check_unknown_addresses, check_quota,
             _check_versions, check_learners,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
@@ -77,7 +77,7 @@ class EtcdHealthChecker:
         findings = mark_clients_served(
             findings, [item for item in candidates if item.min_duration_us < NEVER_US], RISKS
         )
-        change = self._recent_change(poll.at)
+        change = self._recent_leader_change(poll.at)
         if change is not None and not any(item.subcode == "leader-replaced" for item in findings):
             findings = (*findings, change)
         return findings, unsettled
@@ -108,12 +108,12 @@ class EtcdHealthChecker:
         if own is not None:
             self._committed.append((poll.at, own.status.raft_index))
 
-    def _recent_change(self, at: int) -> Finding | None:
+    def _recent_leader_change(self, at: int) -> Finding | None:
         """Return the last leader change, if it is recent."""
         change = self._change
         return change if change is not None and at - change.since < NEWS_US else None
 
-    def _check_tolerance(self, poll: PollResult) -> Iterator[CandidateFinding]:
+    def _check_fault_tolerance(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Report that the cluster serves clients but wouldn't survive another failure."""
         needed, available = poll.critical_voters(), set(poll.voters) - poll.down - poll.partitioned
         if not poll.leader or not needed:
@@ -132,7 +132,7 @@ class EtcdHealthChecker:
             finding = Finding("no-spare", impact, poll.outage_text, names, subcode="member-down")
             if poll.down <= poll.hung and not poll.partitioned:  # `check_hung` reports the cause.
                 finding = replace(finding, cause="", subcode="member-hung")
-            elif change := self._recent_change(poll.at):
+            elif change := self._recent_leader_change(poll.at):
                 cause = f"{poll.outage_text}; {change.impact}"
                 finding = replace(
                     finding, cause=cause, short_cause=poll.outage_text, subcode="leader-replaced"
@@ -145,7 +145,7 @@ class EtcdHealthChecker:
             )  # fmt: skip
             yield CandidateFinding(finding)
 
-    def _check_lag(self, poll: PollResult) -> Iterator[CandidateFinding]:
+    def _check_apply_lag(self, poll: PollResult) -> Iterator[CandidateFinding]:
         """Report members that lag behind in applying the Raft log.
 
         Each member is compared with an earlier commit index, because the current index changes too

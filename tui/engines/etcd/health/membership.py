@@ -14,7 +14,7 @@ from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.view.format import joined
 
 
-def check_mismatched(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_rejected_members(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report members that their peers reject because the members were started as part of a new
     cluster.
     """
@@ -37,7 +37,7 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
     here = [m for m in poll.answers.values() if poll.leader in {item.id for item in m.members}]
     own = [m for m in poll.answers.values() if poll.leader and m.status.leader and m.members]
     outsiders = [*poll.foreign, *(m for m in own if m not in here)]
-    names = {m: _own_name(m) for m in (*here, *outsiders)}
+    names = {m: _self_reported_name(m) for m in (*here, *outsiders)}
     if len({*names.values()}) < len(names):
         names = {m: NodeId(m.address) for m in names}
     led = sorted(names[m] for m in outsiders if m.status.leader)
@@ -63,13 +63,13 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, ELECTION_US)
 
 
-def _own_name(member: EtcdMember) -> NodeId:
+def _self_reported_name(member: EtcdMember) -> NodeId:
     """Return the name that a member reports for itself."""
     name = next((item.name for item in member.members if item.id == member.id), "")
     return NodeId(name or member.address)
 
 
-def check_missing(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_unknown_addresses(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report addresses that the user listed but that don't respond or match any known member."""
     if not poll.missing:
         return

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
 from cluster.values.members import Address, NodeId
-from tui.engines.checks import quorum_of
+from tui.engines.checks import quorum_size
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.replies import Member
 from tui.view.format import joined, with_verb
@@ -56,8 +56,8 @@ class PollResult(NamedTuple):
         return [id_ for id_, member in self.listed.items() if not member.learner]
 
     @property
-    def majority(self) -> int:
-        return quorum_of(len(self.voters))
+    def quorum_size(self) -> int:
+        return quorum_size(len(self.voters))
 
     @property
     def partitioned(self) -> frozenset[int]:
@@ -65,15 +65,15 @@ class PollResult(NamedTuple):
         responding = self.answers.items()
         return frozenset(id_ for id_, m in responding if self.leader and not m.status.leader)
 
-    def connects(self, one: int, other: int) -> bool | None:
-        """Return whether member `one` is connected to `other`, or None if `one` doesn't report
+    def connects(self, source_id: int, target_id: int) -> bool | None:
+        """Return whether member `source_id` is connected to `target_id`, or None if `source_id` doesn't report
         that.
         """
-        member = self.answers.get(one)
+        member = self.answers.get(source_id)
         peers = member.metrics.peers if member is not None else None
-        return other in peers if peers is not None else None
+        return target_id in peers if peers is not None else None
 
-    def linked(self, one: int, other: int) -> bool:
+    def can_communicate(self, one: int, other: int) -> bool:
         """Return whether two members can communicate. One connection suffices, because it carries
         both directions.
         """
@@ -87,8 +87,10 @@ class PollResult(NamedTuple):
         available = set(self.voters) - self.down - self.partitioned
 
         def elects(rest: set[int]) -> bool:
-            reached = (sum(self.linked(one, other) for other in rest - {one}) for one in rest)
-            return any(1 + count >= self.majority for count in reached)
+            reached = (
+                sum(self.can_communicate(one, other) for other in rest - {one}) for one in rest
+            )
+            return any(1 + count >= self.quorum_size for count in reached)
 
         return (
             [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
@@ -130,12 +132,12 @@ class PollResult(NamedTuple):
         hung = self.names_of(voters & self.hung)
         dead = [id_ for id_ in voters - self.hung if self.listed[id_].name]
         starts, names = self.names_of(dead), (*hung, *self.names_of(dead))
-        shortfall = self.majority - len(set(self.voters) - self.down)
+        shortfall = self.quorum_size - len(set(self.voters) - self.down)
         if len(names) < shortfall:
             added = sorted(voters - self.hung - {*dead})
             names = (*names, *(self.names[id_] for id_ in added))
             for id_ in added:
-                address = _peer_address(self.listed[id_]) if with_addresses else ""
+                address = _peer_address_suffix(self.listed[id_]) if with_addresses else ""
                 starts.append(NodeId(f"{self.names[id_]}{address}"))
         orders = {
             verb: members for verb, members in (("resume", hung), ("start", starts)) if members
@@ -155,7 +157,7 @@ class PollResult(NamedTuple):
         return advice, names
 
 
-def _peer_address(member: Member) -> str:
+def _peer_address_suffix(member: Member) -> str:
     """Return " at HOST:PORT" for a member's peer address, or an empty string."""
     return f" at {urlsplit(member.peers[0]).netloc}" if member.peers else ""
 

@@ -11,7 +11,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import NodesLine, number
-from tui.engines.redis.slots import PollResult, host_and_port, is_one_slot, slots_text
+from tui.engines.redis.slots import PollResult, format_host_port, is_one_slot, slots_text
 from tui.view.format import counted, joined, with_verb
 
 
@@ -23,7 +23,7 @@ class Step(NamedTuple):
     short: str = ""
 
 
-def with_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
+def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
     """Return a copy of the finding with the recommended actions added. The code of the first action
     is appended to the finding's `subcode`.
     """
@@ -109,13 +109,13 @@ def best_replica(poll: PollResult, master: str) -> str:
     one, then an empty one.
     """
 
-    def rank(id_: str) -> tuple[int, int, str]:
+    def failover_sort_key(id_: str) -> tuple[int, int, str]:
         if id_ not in poll.answers:
             return (2 if poll.outages.get(id_) == "hung" else 1), 0, id_
         count = reported_keys(poll, id_)
         return (0 if count == 0 else 3), count or 0, id_
 
-    return max((r.id for r in poll.replicas(master)), key=rank, default="")
+    return max((r.id for r in poll.replicas(master)), key=failover_sort_key, default="")
 
 
 def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterator[Step]:
@@ -124,7 +124,7 @@ def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterat
     """
     serving = {poll.addresses.get(id_) for id_ in poll.answers if poll.slots.of(id_)}
     ended = {poll.addresses.get(id_) for id_, outage in poll.outages.items() if outage == "refused"}
-    addresses = {id_: _address_of(poll, id_) for id_ in successors}
+    addresses = {id_: _replication_address_of(poll, id_) for id_ in successors}
     new = sorted(
         address
         for id_, address in addresses.items()
@@ -143,14 +143,14 @@ def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterat
             yield Step("block-address", f"block {address} for {poll.name(successors[id_])} first")
 
 
-def _address_of(poll: PollResult, master: str) -> str:
+def _replication_address_of(poll: PollResult, master: str) -> str:
     """Return the address that a master's replicas use to connect to it. If no replica reports one,
     return the master's last known address.
     """
     for replica in poll.replicas(master):
         info = poll.info_of(replica.id)
         if info.get("master_host") and number(info.get("master_port", "")):
-            return host_and_port(info["master_host"], info["master_port"])
+            return format_host_port(info["master_host"], info["master_port"])
     return poll.addresses.get(master, "")
 
 
@@ -168,7 +168,7 @@ def _hung_nodes_with_data(poll: PollResult, masters: list[NodesLine]) -> list[st
     return hung
 
 
-def recovery_outlook(poll: PollResult, masters: list[NodesLine]) -> str:
+def describe_expected_recovery(poll: PollResult, masters: list[NodesLine]) -> str:
     """Return a sentence that explains when unavailable masters will recover. Return an empty string
     if they only need a restart.
     """

@@ -21,14 +21,18 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
 from tui.engines.redis.health.combiner import ReplyCombiner
-from tui.engines.redis.health.loss_tracker import LossTracker
+from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.migrations import MigrationTracker
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
 from tui.engines.redis.health.queries import check_rejected_queries, check_unresponsive_masters
-from tui.engines.redis.health.rejections import PermissionErrors, WriteErrors, check_paused_writes
+from tui.engines.redis.health.rejections import (
+    PermissionErrorTracker,
+    WriteErrorTracker,
+    check_paused_writes,
+)
 from tui.engines.redis.health.replicas import check_replicas
-from tui.engines.redis.health.resync import ResyncLoops
-from tui.engines.redis.replies import pause_possible
+from tui.engines.redis.health.resync import ResyncLoopTracker
+from tui.engines.redis.replies import may_be_write_paused
 from tui.engines.redis.slots import Outage, PollResult, RedisNodeAnswers
 
 COUNTED_US: Final = 1_500_000
@@ -43,11 +47,11 @@ class RedisHealthChecker:
     def __init__(self) -> None:
         self._findings = FindingTracker()
         self._combiner = ReplyCombiner()
-        self._permissions = PermissionErrors()
-        self._writes = WriteErrors()
-        self._losses = LossTracker()
+        self._permissions = PermissionErrorTracker()
+        self._writes = WriteErrorTracker()
+        self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
-        self._resync_loops = ResyncLoops()
+        self._resync_loops = ResyncLoopTracker()
 
     def check(
         self,
@@ -89,7 +93,7 @@ class RedisHealthChecker:
         return any(
             any(self._writes.counts[id_].values())
             or id_ in self._permissions.counts
-            or ("cmdstat_client|pause" in answer.info and pause_possible(answer.info, {}))
+            or ("cmdstat_client|pause" in answer.info and may_be_write_paused(answer.info, {}))
             for id_, answer in poll.answers.items()
             if answer.own.slots
         )

@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.engines.redis.replies import find_successors, number
+from tui.engines.redis.replies import map_dead_masters_to_successors, number
 from tui.engines.redis.slots import (
     Outage,
     PollResult,
     RedisNodeAnswers,
     SlotTable,
-    displaced_nodes,
     distinct_views,
-    host_and_port,
+    format_host_port,
+    nodes_without_address,
 )
 
 HEARD_US: Final = 1_000_000
@@ -23,7 +23,7 @@ adapter.
 """
 
 
-class _Downtime:
+class _OutageStartTimes:
     """The times at which the cluster and its nodes began to reject all queries."""
 
     def __init__(self) -> None:
@@ -43,7 +43,7 @@ class ReplyCombiner:
     """Builds the input of the health checks from the replies of each poll."""
 
     def __init__(self) -> None:
-        self._downtime = _Downtime()
+        self._downtime = _OutageStartTimes()
         self._table: tuple[object, SlotTable] | None = None
         self._addresses: dict[str, str] = {}
         self._last_pong_us: dict[str, int] = {}
@@ -73,21 +73,21 @@ class ReplyCombiner:
         if self._table is None or self._table[0] != key:
             self._table = key, SlotTable(main, counted)
         lines = {line.id: line for line in main.known}
-        successors = find_successors(main.known, former_masters)
+        successors = map_dead_masters_to_successors(main.known, former_masters)
         self._downtime.update(answers, at)
         all_lines = [line for view in distinct_views(answers) for line in view]
         self._addresses.update(
-            (k.id, host_and_port(k.ip or k.host, k.port)) for k in all_lines if k.host and k.port
+            (k.id, format_host_port(k.ip or k.host, k.port)) for k in all_lines if k.host and k.port
         )
-        displaced = displaced_nodes(all_lines) - by_id.keys()
+        displaced = nodes_without_address(all_lines) - by_id.keys()
         case = PollResult(
             by_id, main, lines, self._table[1], names, successors, {**outages, **loading}, at,
             self._downtime.cluster_since, displaced, self._addresses, foreign, former_masters,
             self._downtime.node_since,
         )  # fmt: skip
-        return case._replace(outages=self._detect_pauses(case))
+        return case._replace(outages=self._classify_outages(case))
 
-    def _detect_pauses(self, poll: PollResult) -> dict[str, Outage]:
+    def _classify_outages(self, poll: PollResult) -> dict[str, Outage]:
         """Return the kind of outage for each unresponsive node. The result is a copy of
         `poll.outages`, in which "hung" becomes "paused" for nodes that are only paused.
         """

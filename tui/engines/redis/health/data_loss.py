@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.replies import database_stats, number
-from tui.engines.redis.slots import FEW_KEYS, PollResult, merged, slots_and_verb
+from tui.engines.redis.slots import FEW_KEYS, PollResult, merge_slot_ranges, slots_and_verb
 from tui.view.format import counted, joined, size
 
 YOUNG_S: Final = 3_600
@@ -48,7 +48,7 @@ class KeyCount(NamedTuple):
     """The mean expiry time of the other keys, or 0 if it is unknown."""
 
 
-class Loss(NamedTuple):
+class KeyLoss(NamedTuple):
     before: int
     persistent: int
     remaining: int
@@ -94,7 +94,7 @@ def parse_key_count(info: Mapping[str, str], at: int) -> KeyCount | None:
     )
 
 
-def with_unexpired_keys(before: KeyCount, info: Mapping[str, str], at: int) -> KeyCount:
+def adjust_count_for_expiry(before: KeyCount, info: Mapping[str, str], at: int) -> KeyCount:
     """Return the key counts from before a restart, adjusted for keys that cannot have expired.
 
     If expiry can't explain why keys are missing, keys with an expiry time are also counted in
@@ -150,28 +150,28 @@ def check_unreplicated_writes(
 
 
 def check_recoverable_keys(
-    poll: PollResult, lacking: list[MissingKeys]
+    poll: PollResult, losses: list[MissingKeys]
 ) -> Iterator[CandidateFinding]:
     """Report empty masters whose replicas still have the keys. This is urgent, because they sync
     within seconds.
     """
-    if len(lacking) < 2:
-        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in lacking)
+    if len(losses) < 2:
+        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in losses)
         return
-    keys = counted(sum(item.keys for item in lacking), "key")
+    keys = counted(sum(item.keys for item in losses), "key")
     masters, replicas = (
-        poll.names_of(ids) for ids in zip(*((e.id, e.replica) for e in lacking), strict=True)
+        poll.names_of(ids) for ids in zip(*((e.id, e.replica) for e in losses), strict=True)
     )
     where = joined(replicas) if len(replicas) < 6 else "one replica of each master"
     first_step = f"TAKEOVER on {where}"
     steps = (
         f"{first_step}; CLUSTER FAILOVER TAKEOVER there preserves the keys; {joined(masters)} "
-        f"{_common_event(lacking)} without their data"
+        f"{_common_event(losses)} without their data"
     )
-    since = min(item.finding.since for item in lacking)
+    since = min(item.finding.since for item in losses)
     impact = f"{keys} are about to be lost"
     outlook = "The replicas will drop these keys within seconds"
-    lasts = min(item.min_duration_us for item in lacking)
+    lasts = min(item.min_duration_us for item in losses)
     finding = Finding(
         "data-lost", impact, "", tuple(masters), since, outlook=outlook, next_step=steps,
         first_step=first_step, short_step=f"TAKEOVER on {replicas[0]}", subcode="replicas-have-keys",
@@ -179,30 +179,30 @@ def check_recoverable_keys(
     yield CandidateFinding(finding, lasts)
 
 
-def _common_event(lacking: list[MissingKeys]) -> str:
-    verbs = {item.event for item in lacking}
+def _common_event(losses: list[MissingKeys]) -> str:
+    verbs = {item.event for item in losses}
     return verbs.pop() if len(verbs) == 1 else "began"
 
 
 def check_lost_keys(
-    poll: PollResult, lacking: list[MissingKeys], remaining_keys: int
+    poll: PollResult, losses: list[MissingKeys], remaining_keys: int
 ) -> Iterator[CandidateFinding]:
     """Report masters that lost keys in a restart, based on their key counts before and after.
     `remaining_keys` is the number of keys that remained.
     """
-    if len(lacking) < 2:
-        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in lacking)
+    if len(losses) < 2:
+        yield from (CandidateFinding(item.finding, item.min_duration_us) for item in losses)
         return
-    gone = sum(item.keys for item in lacking)
-    masters = poll.names_of(item.id for item in lacking)
+    gone = sum(item.keys for item in losses)
+    masters = poll.names_of(item.id for item in losses)
     impact = f"{counted(gone, 'key')} are lost"
-    short = f"{joined(masters)} {_common_event(lacking)} with {remaining_keys:,} keys"
+    short = f"{joined(masters)} {_common_event(losses)} with {remaining_keys:,} keys"
     cause = f"{short}, down from {gone + remaining_keys:,}"
-    since = min(item.finding.since for item in lacking)
-    lasts = min(item.min_duration_us for item in lacking)
+    since = min(item.finding.since for item in losses)
+    lasts = min(item.min_duration_us for item in losses)
     finding = Finding(
         "data-lost", impact, cause, tuple(masters), since, short_cause=short, subcode="keys-lost",
-        next_step=snapshot_advice(poll, [item.id for item in lacking]),
+        next_step=rdb_backup_advice(poll, [item.id for item in losses]),
     )  # fmt: skip
     yield CandidateFinding(finding, lasts)
 
@@ -232,7 +232,7 @@ def masters_without_keys(
         and _began_empty(poll.answers[id_].info, count)
     }  # fmt: skip
     full = counts.keys() - empty - flushed
-    uneven = _is_emptiness_significant(poll, counts, empty)
+    uneven = _is_empty_beyond_chance(poll, counts, empty)
     savable: list[MissingKeys] = []
     compared: dict[str, float] = {}
     copied: dict[str, int] = {}
@@ -250,7 +250,7 @@ def masters_without_keys(
             if id_ in later and (sent := _bytes_replicated_before_restart(poll, id_)):
                 copied[id_] = sent
         elif replica_keys > 2 * count:
-            savable.append(_kept_by_replica(poll, id_, keys[id_], replica, replica_keys))
+            savable.append(_missing_keys_on_replica(poll, id_, keys[id_], replica, replica_keys))
         elif 2 * count < least:
             compared[id_] = least
     about = f"{float(f'{max(compared.values(), default=0):.1g}'):,.0f}"
@@ -265,16 +265,16 @@ def masters_without_keys(
     ]
 
 
-def _kept_by_replica(
-    poll: PollResult, id_: str, master_keys: KeyCount, replica: str, replica_keys: int
+def _missing_keys_on_replica(
+    poll: PollResult, id_: str, master_keys: KeyCount, replica: str, replica_key_count: int
 ) -> MissingKeys:
     """Describe a master that restarted without the keys that its replica still has."""
     name, slots = poll.name(id_), poll.slots.of(id_)
     count_text = counted(master_keys.count, "key") if master_keys.count else "no keys"
     impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
-    if len(merged(slots)) > 1:
+    if len(merge_slot_ranges(slots)) > 1:
         impact = f"The slots of {name} hold {count_text}"
-    alone = takeover_finding(poll, impact, id_, replica, replica_keys, master_keys.started_at)
+    alone = takeover_finding(poll, impact, id_, replica, replica_key_count, master_keys.started_at)
     alone = replace(
         alone,
         next_step=f"{alone.next_step}; {name} restarted without its data",
@@ -282,7 +282,7 @@ def _kept_by_replica(
         subcode="empty-master-replica-has-keys",
         ongoing=True,
     )
-    return MissingKeys(id_, replica_keys, replica, alone)
+    return MissingKeys(id_, replica_key_count, replica, alone)
 
 
 def _empty_restart_finding(
@@ -301,7 +301,7 @@ def _empty_restart_finding(
     short = f"{joined(names)} restarted without data"
     cause = f"{short}, {evidence}"
     # This advice is more useful than the comparison with other masters.
-    if step := snapshot_advice(poll, ids):
+    if step := rdb_backup_advice(poll, ids):
         cause, subcode = short, "snapshot-not-loaded"
     finding = Finding(
         "data-lost", impact, cause, names, since, next_step=step, short_cause=short, subcode=subcode,
@@ -310,7 +310,7 @@ def _empty_restart_finding(
     return CandidateFinding(finding)
 
 
-def _is_emptiness_significant(
+def _is_empty_beyond_chance(
     poll: PollResult, counts: Mapping[str, tuple[int, int]], empty: Iterable[str]
 ) -> bool:
     """Return whether the empty masters must have lost their keys, because chance can't explain that
@@ -340,7 +340,7 @@ from disk.
 """
 
 
-def check_all_empty(
+def check_all_masters_empty(
     poll: PollResult, keys: Mapping[str, KeyCount], first_poll_at: int
 ) -> Iterator[CandidateFinding]:
     """Report that all masters restarted without data before polling began.
@@ -400,7 +400,7 @@ def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
     return largest if largest >= max(COPIED_BYTES, since) else 0
 
 
-def masters_with_old_keys(
+def masters_with_stale_data(
     poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
 ) -> Iterator[MissingKeys]:
     """Find masters that restarted from an old file, while their replicas still have newer data in
@@ -443,11 +443,11 @@ def fullest_replica(poll: PollResult, keys: Mapping[str, KeyCount], master: str)
     return replica, copies.get(replica, 0)
 
 
-def takeover_advice(poll: PollResult, replica: str, replica_keys: int) -> str:
+def takeover_advice(poll: PollResult, replica: str, replica_key_count: int) -> str:
     """Return advice to promote a replica, so that it keeps its keys instead of syncing with its
     empty master.
     """
-    return f"{_takeover_command(poll, replica)}, which still has {replica_keys:,}"
+    return f"{_takeover_command(poll, replica)}, which still has {replica_key_count:,}"
 
 
 def _takeover_command(poll: PollResult, replica: str) -> str:
@@ -455,17 +455,17 @@ def _takeover_command(poll: PollResult, replica: str) -> str:
 
 
 def takeover_finding(
-    poll: PollResult, impact: str, master: str, replica: str, replica_keys: int, since: int
+    poll: PollResult, impact: str, master: str, replica: str, replica_key_count: int, since: int
 ) -> Finding:
     """Build an urgent finding for a master that lost keys which its replica still has. The replica
-    will drop those `replica_keys` keys when it syncs.
+    will drop those `replica_key_count` keys when it syncs.
 
     The finding omits the cause, so that the advice fits even on the narrowest line.
     """
     return Finding(
         "data-lost", impact, "", (poll.name(master),), since,
         outlook=f"{poll.name(replica)} will drop these keys within seconds",
-        next_step=takeover_advice(poll, replica, replica_keys), short_step=_takeover_command(poll, replica),
+        next_step=takeover_advice(poll, replica, replica_key_count), short_step=_takeover_command(poll, replica),
         subcode="replica-has-keys",
     )  # fmt: skip
 
@@ -494,7 +494,7 @@ def _started_without_aof(info: Mapping[str, str]) -> bool:
     return info.get("aof_enabled") == "1" and info.get("aof_base_size") == "0"
 
 
-def snapshot_advice(poll: PollResult, ids: Collection[str]) -> str:
+def rdb_backup_advice(poll: PollResult, ids: Collection[str]) -> str:
     """Return advice to back up `dump.rdb` if that file might contain the missing keys. Otherwise,
     return an empty string.
 
@@ -517,7 +517,7 @@ def snapshot_advice(poll: PollResult, ids: Collection[str]) -> str:
     )
 
 
-def _began_empty(info: Mapping[str, str], count: int) -> bool:
+def _began_empty(info: Mapping[str, str], key_count: int) -> bool:
     """Return whether a Redis server might have started with no data. This is possible if the writes
     since its start can account for all of its keys.
     """
@@ -528,10 +528,10 @@ def _began_empty(info: Mapping[str, str], count: int) -> bool:
     if info.get("aof_enabled") == "1":
         written = number(info.get("total_net_input_bytes", ""))
         size = number(info.get("aof_current_size", ""))
-        if not count:
+        if not key_count:
             return size < written + COPIED_BYTES
         # Commands can be twice as long in the file, because relative expiry times become absolute.
         if not _started_without_aof(info) or size >= 2 * written + COPIED_BYTES:
             return False
     changes = number(info.get("rdb_changes_since_last_save", ""))
-    return not count or loaded == "0" or (loaded is None and count <= changes)
+    return not key_count or loaded == "0" or (loaded is None and key_count <= changes)

@@ -11,19 +11,19 @@ from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import (
     KeyCount,
-    Loss,
+    KeyLoss,
     MissingKeys,
-    check_all_empty,
+    adjust_count_for_expiry,
+    check_all_masters_empty,
     check_lost_keys,
     check_recoverable_keys,
     check_unreplicated_writes,
     fullest_replica,
-    masters_with_old_keys,
+    masters_with_stale_data,
     masters_without_keys,
     parse_key_count,
-    snapshot_advice,
+    rdb_backup_advice,
     takeover_finding,
-    with_unexpired_keys,
 )
 from tui.engines.redis.replies import SlotRange
 from tui.engines.redis.slots import FEW_KEYS, LASTS_US, PollResult, RedisNodeAnswers
@@ -33,15 +33,15 @@ LOSS_REPORTED_US: Final = 3_600_000_000
 """How long a loss of keys is reported, unless the keys return."""
 
 
-class LossTracker:
+class KeyLossTracker:
     """Compares the key counts of successive polls, and reports the keys that masters have lost."""
 
     def __init__(self) -> None:
         self._keys: dict[str, KeyCount] = {}
-        self._losses: dict[str, Loss] = {}
+        self._losses: dict[str, KeyLoss] = {}
         self._masters: dict[str, tuple[str, tuple[SlotRange, ...]]] = {}
         """The master of each replica, and that master's slots."""
-        self._unreplicated = _UnreplicatedWrites()
+        self._unreplicated = _UnreplicatedWriteTracker()
 
     def _track_restart(self, answer: RedisNodeAnswers, at: int) -> None:
         """Record a node's key count, and the keys that it lost if it has restarted."""
@@ -52,13 +52,13 @@ class LossTracker:
             if before is not None and before.run_id == keys.run_id:
                 keys = keys._replace(started_at=before.started_at)
             if before is not None and before.run_id != keys.run_id and answer.own.slots:
-                before = with_unexpired_keys(before, info, at)
+                before = adjust_count_for_expiry(before, info, at)
                 lost = before.persistent - keys.count
                 reported = self._losses.get(id_)
                 if reported is not None and reported.before >= before.count:  # Another restart.
                     self._losses[id_] = reported._replace(remaining=keys.count)
                 elif lost > 0 and (not keys.count or 10 * lost >= before.persistent):
-                    self._losses[id_] = Loss(before.count, before.persistent, keys.count, at)
+                    self._losses[id_] = KeyLoss(before.count, before.persistent, keys.count, at)
             self._keys[id_] = keys
 
     def _track_promotion(self, answer: RedisNodeAnswers, poll: PollResult) -> None:
@@ -74,7 +74,7 @@ class LossTracker:
         if own.slots == slots and led in self._keys and id_ in self._keys:
             had, count = self._keys[led], self._keys[id_].count
             if had.persistent - count >= max(FEW_KEYS, had.persistent // 10):
-                self._losses[id_] = Loss(had.count, had.persistent, count, poll.at, led)
+                self._losses[id_] = KeyLoss(had.count, had.persistent, count, poll.at, led)
 
     def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
         for answer in poll.answers.values():
@@ -104,7 +104,7 @@ class LossTracker:
             # Wait until both nodes have been counted again.
             lasts = LASTS_US // 2 if loss.former_master else 0
             lacking.append(MissingKeys(id_, gone, replica, alone, began, lasts))
-        lacking += masters_with_old_keys(poll, self._keys, self._losses.keys())
+        lacking += masters_with_stale_data(poll, self._keys, self._losses.keys())
         without, emptied = masters_without_keys(poll, self._keys, self._losses.keys())
         lacking += without
         yield from check_recoverable_keys(poll, [item for item in lacking if item.replica])
@@ -113,10 +113,10 @@ class LossTracker:
         former_masters = {loss.former_master for loss in self._losses.values()}
         yield from self._unreplicated.check(poll, former_masters)
         if not (lacking or emptied):
-            yield from check_all_empty(poll, self._keys, first_poll_at)
+            yield from check_all_masters_empty(poll, self._keys, first_poll_at)
 
 
-class _UnreplicatedWrites:
+class _UnreplicatedWriteTracker:
     """Reports writes that were lost in a failover because the promoted replica never received them.
     The report remains after the old master restarts without those writes.
     """
@@ -141,7 +141,7 @@ class _UnreplicatedWrites:
                 yield CandidateFinding(replace(old, next_step="", must_start=(), outlook=""))
 
 
-def _loss_finding(poll: PollResult, id_: str, loss: Loss) -> Finding:
+def _loss_finding(poll: PollResult, id_: str, loss: KeyLoss) -> Finding:
     """Build a data loss finding for a master. The missing keys don't exist on any replica either."""
     name, gone = poll.name(id_), loss.before - loss.remaining
     impact = f"{counted(gone, 'key')} {'is' if gone == 1 else 'are'} lost"
@@ -149,7 +149,7 @@ def _loss_finding(poll: PollResult, id_: str, loss: Loss) -> Finding:
         short = f"{name} restarted with {loss.remaining:,} keys"
         return Finding(
             "data-lost", impact, f"{short}, down from {loss.before:,}", (name,), loss.at,
-            next_step=snapshot_advice(poll, [id_]), short_cause=short, subcode="lost-in-restart",
+            next_step=rdb_backup_advice(poll, [id_]), short_cause=short, subcode="lost-in-restart",
         )  # fmt: skip
     led = poll.name(loss.former_master)
     short = f"{name} took over with {loss.remaining:,} keys"

@@ -13,10 +13,10 @@ from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
     Step,
+    attach_recovery_steps,
     best_replica,
     refusal_finding,
     reported_keys,
-    with_steps,
 )
 from tui.engines.redis.replies import SlotRange
 from tui.engines.redis.slots import (
@@ -25,7 +25,7 @@ from tui.engines.redis.slots import (
     PollResult,
     RedisNodeAnswers,
     is_one_slot,
-    owners_of,
+    owner_id_per_slot,
     ranges_of,
     slots_and_verb,
     slots_text,
@@ -39,11 +39,11 @@ def lacking_slots(poll: PollResult, answer: RedisNodeAnswers) -> list[int]:
     """
     if answer.id in poll.slots.compared:
         return poll.slots.lacking.get(answer.id, [])
-    own = owners_of(answer.known)
+    own = owner_id_per_slot(answer.known)
     return [slot for slot, owner in enumerate(poll.slots.owner) if owner and not own[slot]]
 
 
-def check_incomplete_tables(poll: PollResult) -> Iterator[CandidateFinding]:
+def check_incomplete_slot_tables(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report masters that have forgotten another master or their own slots."""
     unaware: dict[tuple[str, ...], list[str]] = {}
     for answer in poll.answers.values():
@@ -165,7 +165,7 @@ def _forgotten_slots_finding(
         meet = _meet_command(poll, (m.id for m in poll.masters if m.id != answer.id))
         step = Step("meet", f"{meet} there, then {add_slots}")
         outlook = f"No recovery until you reassign the slots to {name}"
-    return with_steps(
+    return attach_recovery_steps(
         replace(
             refusal_finding(subcode, cause, short), impact=impact, nodes=(name,), outlook=outlook
         ),

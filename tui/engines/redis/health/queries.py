@@ -15,13 +15,13 @@ from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
     SCRIPT_ENDS,
     Step,
+    attach_recovery_steps,
+    describe_expected_recovery,
     diagnose_address_reuse,
-    recovery_outlook,
     recovery_steps,
     refusal_finding,
-    with_steps,
 )
-from tui.engines.redis.health.ownership import check_incomplete_tables, lacking_slots
+from tui.engines.redis.health.ownership import check_incomplete_slot_tables, lacking_slots
 from tui.engines.redis.replies import NodesLine, SlotRange
 from tui.engines.redis.slots import (
     BUSY_OUTAGES,
@@ -49,7 +49,7 @@ def _slot_masters(poll: PollResult) -> list[RedisNodeAnswers]:
     return [a for a in poll.answers.values() if a.own.slots] or list(poll.answers.values())
 
 
-def _all_refused(poll: PollResult) -> bool:
+def _are_all_queries_rejected(poll: PollResult) -> bool:
     return all(answer.refuses_all for answer in _slot_masters(poll))
 
 
@@ -74,11 +74,11 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a cluster that is down, slots that aren't served, and masters that are cut off."""
     leading = _slot_masters(poll)
     unowned = poll.slots.of("")
-    dead = _unavailable_masters(poll) if _all_refused(poll) else _dead_masters(poll)
+    dead = _unavailable_masters(poll) if _are_all_queries_rejected(poll) else _dead_masters(poll)
     names = tuple(poll.names_of(m.id for m in dead))
     since = min((poll.last_pong_us(m.id) for m in dead), default=0)
     ranges = poll.slots_of(m.id for m in dead)
-    if _all_refused(poll):
+    if _are_all_queries_rejected(poll):
         impact = "All queries are rejected (CLUSTERDOWN)"
         if dead:
             finding = _masters_down_finding(poll, dead, ranges)
@@ -99,7 +99,7 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(
             replace(_masters_down_finding(poll, dead, []), impact=impact, nodes=names, since=since)
         )
-    yield from check_incomplete_tables(poll)
+    yield from check_incomplete_slot_tables(poll)
     for answer in leading:
         if answer.refuses_all and answer.own.slots and not lacking_slots(poll, answer):
             impact = f"{poll.name(answer.id)} rejects all queries (CLUSTERDOWN)"
@@ -128,7 +128,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     group: dict[Outage, list[str]] = {}
     already_reported = (
         {m.id for m in _unavailable_masters(poll)}
-        if _all_refused(poll)
+        if _are_all_queries_rejected(poll)
         else {m.id for m in _dead_masters(poll)}
     )
     for id_, outage in poll.outages.items():
@@ -167,7 +167,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         outlook = (
             "Clients resume when the pause ends"
             if outage == "paused"
-            else recovery_outlook(poll, orphans)
+            else describe_expected_recovery(poll, orphans)
         )
         outlook = SCRIPT_ENDS if outage in BUSY_OUTAGES else outlook
         finding = Finding(
@@ -175,7 +175,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             next_step=CHECK_ANNOUNCED_PORT if outage == "wrong-address" else "",
             short_cause=short, subcode=f"master-{outage}",
         )  # fmt: skip
-        finding = with_steps(finding, recovery_steps(poll, orphans))
+        finding = attach_recovery_steps(finding, recovery_steps(poll, orphans))
         if unnoticed:
             finding = replace(finding, subcode=f"{finding.subcode}{UNNOTICED}")
         yield CandidateFinding(finding, lasts)
@@ -220,13 +220,13 @@ def _masters_down_finding(
     """Build a finding for masters that are down. It names the replicas that can take over, or
     recommends an action if none can.
     """
-    finding = with_steps(*_diagnose_masters(poll, unavailable, ranges))
+    finding = attach_recovery_steps(*_diagnose_down_masters(poll, unavailable, ranges))
     if not finding.must_start:
         return finding
-    return replace(finding, outlook=recovery_outlook(poll, unavailable))
+    return replace(finding, outlook=describe_expected_recovery(poll, unavailable))
 
 
-def _diagnose_masters(
+def _diagnose_down_masters(
     poll: PollResult, unavailable: list[NodesLine], ranges: list[SlotRange]
 ) -> tuple[Finding, list[Step]]:
     """Explain why masters are down. Return a finding that gives the cause and the nodes to start,
@@ -239,14 +239,14 @@ def _diagnose_masters(
         )
         start = tuple(poll.names_of(m.id for m in displaced))
         if others:
-            rest, more_steps = _diagnose_masters(poll, others, [])
+            rest, more_steps = _diagnose_down_masters(poll, others, [])
             causes.append(rest.cause)
             steps += more_steps
             start += rest.must_start
         return replace(
             refusal_finding("address-taken", ", ".join(causes), causes[0]), must_start=start
         ), steps
-    clauses = down_node_clauses(poll, [m.id for m in unavailable])
+    clauses = describe_down_nodes(poll, [m.id for m in unavailable])
     over = f" {slots_text(ranges)}" if ranges else ""
     successors = {
         m.id: [r for r in poll.replicas(m.id) if _is_electable(poll, r)] for m in unavailable
@@ -273,7 +273,7 @@ _DOWN_TEXT: Final[dict[Outage, str]] = {
 }
 
 
-def down_node_clauses(poll: PollResult, ids: Iterable[str]) -> list[str]:
+def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
     """Describe nodes that are down, with one clause for each state."""
     states: dict[Outage, list[str]] = {state: [] for state in _DOWN_TEXT}
     for id_ in ids:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import parse_key_count
-from tui.engines.redis.replies import calls, denied_calls, number
+from tui.engines.redis.replies import calls, count_denied_commands, number
 from tui.engines.redis.slots import LASTS_US, PollResult, slots_text
 from tui.view.format import joined, size
 
@@ -37,7 +37,7 @@ REFUSALS: Final = {
 """The errors with which a master rejects writes, and their causes."""
 
 
-class PermissionErrors:
+class PermissionErrorTracker:
     """Reports masters whose clients lack permission for all of their commands."""
 
     def __init__(self) -> None:
@@ -46,7 +46,7 @@ class PermissionErrors:
         self._denied_at: dict[str, int] = {}
         """The time at which each master last denied all of its clients."""
 
-    def _count_denied(self, id_: str, served: int, denied: int, at: int) -> None:
+    def _track_denied_commands(self, id_: str, served: int, denied: int, at: int) -> None:
         """Track whether a master rejects all of its clients with permission errors. A single
         rejected client among many doesn't count.
         """
@@ -62,9 +62,9 @@ class PermissionErrors:
 
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         for id_, answer in poll.answers.items():
-            if answer.own.slots and (denied := denied_calls(answer.info)):
+            if answer.own.slots and (denied := count_denied_commands(answer.info)):
                 served = sum(calls(name, value) for name, value in answer.info.items())
-                self._count_denied(id_, served, denied, poll.at)
+                self._track_denied_commands(id_, served, denied, poll.at)
         ids = [
             id_ for id_, at in self._denied_at.items()
             if poll.at - at < REFUSED_US and id_ in poll.answers and poll.slots.of(id_)
@@ -80,7 +80,7 @@ class PermissionErrors:
             yield CandidateFinding(finding)
 
 
-class WriteErrors:
+class WriteErrorTracker:
     """Reports masters that serve reads but reject writes, with the error that clients get."""
 
     def __init__(self) -> None:
@@ -101,7 +101,7 @@ class WriteErrors:
             self.counts[id_] = counts
             if not answer.own.slots or answer.refuses_all or not poll.slots.of(id_):
                 continue
-            error, cause = write_error(answer.info)
+            error, cause = write_error_and_cause(answer.info)
             for recent_error in REFUSALS if not error else ():
                 if poll.at - self._rejected_at.get((id_, recent_error), -REFUSED_US) < REFUSED_US:
                     error, cause = recent_error, REFUSALS[recent_error]
@@ -118,7 +118,7 @@ class WriteErrors:
             lasts = LASTS_US if errors == {"READONLY"} else 0
             causes = list(refusing.values())
             if len(causes) == 1 and errors == {"OOM"}:
-                used, limit = _memory_usage(poll.answers[next(iter(refusing))].info)
+                used, limit = _used_and_max_memory_bytes(poll.answers[next(iter(refusing))].info)
                 causes.append(f"it uses {size(used)} of {size(limit)}")
             finding = Finding(
                 "writes-refused", impact, ", ".join(causes), nodes,
@@ -140,7 +140,7 @@ def _error_count(info: Mapping[str, str], error: str) -> int:
     return number(info.get(f"errorstat_{error}", "").removeprefix("count="))
 
 
-def _memory_usage(info: Mapping[str, str]) -> tuple[int, int]:
+def _used_and_max_memory_bytes(info: Mapping[str, str]) -> tuple[int, int]:
     """Return the memory that counts toward the limit, and `maxmemory`, in bytes."""
     used = number(info.get("used_memory", "")) - number(info.get("mem_not_counted_for_evict", ""))
     return used, number(info.get("maxmemory", ""))
@@ -154,7 +154,7 @@ def _can_evict(info: Mapping[str, str]) -> bool:
     return keys.count > (keys.persistent if policy.startswith("volatile") else 0)
 
 
-def write_error(info: Mapping[str, str]) -> tuple[str, str]:
+def write_error_and_cause(info: Mapping[str, str]) -> tuple[str, str]:
     """Return the error with which a master rejects writes and its cause, or two empty strings.
 
     The pseudo-error SAVE means that the last save failed, and that it is unknown whether writes are
@@ -164,7 +164,7 @@ def write_error(info: Mapping[str, str]) -> tuple[str, str]:
         return "MISCONF", "cannot write its append-only file"
     if info.get("rdb_last_bgsave_status", "ok") != "ok":
         return ("MISCONF", REFUSALS["MISCONF"]) if _error_count(info, "MISCONF") else ("SAVE", "")
-    used, limit = _memory_usage(info)
+    used, limit = _used_and_max_memory_bytes(info)
     if limit and used > limit and not _can_evict(info):
         return "OOM", REFUSALS["OOM"]
     good, wanted = info.get("min_slaves_good_slaves", ""), number(info.get(MIN_REPLICAS, ""))

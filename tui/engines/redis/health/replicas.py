@@ -8,7 +8,7 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.health.queries import down_node_clauses
+from tui.engines.redis.health.queries import describe_down_nodes
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import (
     CHECK_ANNOUNCED_PORT,
@@ -92,7 +92,7 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     ranges = poll.slots_of(promoted)
     impact = f"{slots_and_verb(ranges, 'has', 'have')} one copy left"
     is_plural = len(dead_masters) > 1
-    causes = down_node_clauses(poll, dead_masters)
+    causes = describe_down_nodes(poll, dead_masters)
     cause = f"{', '.join(causes)}, {'their replicas' if is_plural else 'its replica'} took over"
     nodes = (*poll.names_of(promoted), *poll.names_of(dead_masters))
     yield CandidateFinding(
@@ -118,7 +118,7 @@ def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
     return masters if len(masters) > 1 else set()
 
 
-def _merged_finding(
+def _check_unreplicated_successors(
     poll: PollResult, successors: list[str], dead_masters: set[str]
 ) -> Iterator[CandidateFinding]:
     """Report the promoted masters that have no replica, combined into one finding. `dead_masters`
@@ -132,7 +132,7 @@ def _merged_finding(
     subcode = "several-without-replica"
     if len(successors) == len(dead_masters) and all(_was_promoted(poll, m, []) for m in successors):
         now, subcode = "took over", "several-promoted"
-    causes = down_node_clauses(poll, dead_masters)
+    causes = describe_down_nodes(poll, dead_masters)
     cause = f"{', '.join(causes)}, {joined(names)} {now}"
     nodes = (*names, *poll.names_of(dead_masters))
     yield CandidateFinding(
@@ -180,7 +180,7 @@ def check_replicas(
             causes.append(f"{short} from {name}")
             subcodes.append("replica-link-down")
         if dead_masters:
-            causes += down_node_clauses(poll, dead_masters)
+            causes += describe_down_nodes(poll, dead_masters)
             is_promoted = _was_promoted(poll, master.id, dead_masters)
             if is_promoted:
                 causes.append(f"{name} took over its slots")
@@ -188,7 +188,7 @@ def check_replicas(
                 causes.append(f"{name} has no other replica")
             subcodes.append("promoted" if is_promoted else "peer-dead")
         if dead:
-            causes += down_node_clauses(poll, dead)
+            causes += describe_down_nodes(poll, dead)
             subcodes.append("replica-dead")
         for id_, outage in ended.items():
             causes.append(f"{poll.name(id_)} {OUTAGE_TEXT[outage][0]}")
@@ -202,4 +202,4 @@ def check_replicas(
             next_step=step, short_cause=short or causes[0], subcode=subcodes[0],
         )  # fmt: skip
         yield CandidateFinding(finding, LASTS_US if uncertain else 0)
-    yield from _merged_finding(poll, alone, guessed)
+    yield from _check_unreplicated_successors(poll, alone, guessed)

@@ -29,7 +29,7 @@ STABLE_US: Final = 5_000_000
 
 
 @dataclass
-class _Episode:
+class _UnstableLinkPeriod:
     """A period in which one replica has no stable link to one master process."""
 
     master_run_id: str
@@ -40,14 +40,14 @@ class _Episode:
     is_loop: bool = False
 
 
-class ResyncLoops:
+class ResyncLoopTracker:
     """A tracker that detects replicas that keep restarting a full sync.
 
     It follows each replica whose replication link is down from one poll to the next.
     """
 
     def __init__(self) -> None:
-        self._episodes: dict[str, _Episode] = {}
+        self._episodes: dict[str, _UnstableLinkPeriod] = {}
         self.looping: dict[str, list[str]] = {}
         """The replicas that are in a loop, by the ID of their master."""
 
@@ -69,7 +69,7 @@ class ResyncLoops:
             if episode is None or episode.master_run_id != run_id:
                 if not is_down:
                     continue
-                episode = self._episodes[id_] = _Episode(run_id, syncs, poll.at)
+                episode = self._episodes[id_] = _UnstableLinkPeriod(run_id, syncs, poll.at)
             if is_down:
                 episode.down_at = poll.at
                 siblings = len(poll.replicas(master.id)) - 1

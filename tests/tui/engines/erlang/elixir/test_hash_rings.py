@@ -16,9 +16,9 @@ from tui.engines.erlang.client import CallOptions, ErlangNode
 from tui.engines.erlang.dist.terms import Atom, ErlangRef
 from tui.engines.erlang.rpc import calls
 from tui.fold.fold import fold
-from tui.sources.polled import ForeignSource
-from tui.status.health.findings import assess
-from tui.status.state.observed import availability
+from tui.sources.polled import ExternalClusterSource
+from tui.status.health.findings import assess_health
+from tui.status.state.observed import ring_availability
 from tui.view.model import ClusterView
 
 pytestmark = [
@@ -162,11 +162,11 @@ async def test_name_is_removed_after_a_failed_connection(application, cause):
 
 def test_only_the_inspectors_own_name_can_be_removed():
     reference = ErlangRef(MYSELF.node, 4, (1, 0, 0))
-    assert calls.call_bytes(
+    assert calls.encode_call(
         calls.remove_from_ring(Atom("libring_x"), MYSELF.node), MYSELF, reference
     )
     with pytest.raises(calls.ForbiddenError):
-        calls.call_bytes(calls.remove_from_ring(Atom("libring_x"), LEFTOVER), MYSELF, reference)
+        calls.encode_call(calls.remove_from_ring(Atom("libring_x"), LEFTOVER), MYSELF, reference)
 
 
 @pytest.mark.parametrize(
@@ -186,7 +186,7 @@ async def test_name_of_an_earlier_inspector_is_reported(application, monkeypatch
 @pytest.mark.parametrize("cause", ["joined-hash-ring", "booting"])
 async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause):
     node = await application.node(A, new_ring())
-    source, view = ForeignSource(application.cluster.address(A)), ClusterView()
+    source, view = ExternalClusterSource(application.cluster.address(A)), ClusterView()
     try:
         async with asyncio.timeout(45):
             while not view.observed.rings:
@@ -202,9 +202,9 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
                 await asyncio.sleep(0.02)
     finally:
         await source.close()
-    state = availability(view, source.polled_at, view.observed.rings[0].layout)
+    state = ring_availability(view, source.polled_at, view.observed.rings[0].layout)
     assert (state.is_known, state.unserved.ranges) == (False, 0)
-    assessment = assess(view, source.polled_at)
+    assessment = assess_health(view, source.polled_at)
     assert (assessment.tone, [f.subcode for f in assessment.findings if f.alarm]) == (
         "warn",
         [cause],
@@ -270,7 +270,7 @@ async def test_reading_through_a_peer_never_connects_two_nodes(application):
         assert await client.read_boot_of(B) is None
         assert await b.evaluate("nodes(connected)") == "[]"
         assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
-        (relayed,) = await client.call([calls.relayed_boot_progress(B)])
+        (relayed,) = await client.call([calls.relayed_boot_progress_call(B)])
         assert parse_boot_progress(relayed)[:3] == (False, False, ())
     finally:
         await client.close()

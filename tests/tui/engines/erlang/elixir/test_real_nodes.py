@@ -8,7 +8,7 @@ import pytest
 from tests.tui.engines.erlang.beams import ERLANG
 from tests.tui.engines.erlang.polling import until
 from tui.view.phash2 import libring_position
-from tui.view.ring_ranges import owners_of, range_at
+from tui.view.ring_ranges import owners_of, range_index_at
 
 pytestmark = [
     pytest.mark.real,
@@ -69,7 +69,7 @@ async def test_healthy_application_fills_every_view(shop):
     assert dict(row.extras)["Horde Shop.Carts"] == "2 members (a, b); 1 child here"
     layout = row.rings["carts"]
     assert layout == poll.rows[B].rings["carts"]
-    (owner,) = owners_of(layout, range_at(layout, libring_position(b"cart-7")))
+    (owner,) = owners_of(layout, range_index_at(layout, libring_position(b"cart-7")))
     assert f"'{owner}'" == await shop.a.evaluate(
         "#{ring := Tree} = ets:lookup_element(libring_carts, ring, 2), element(2, gb_trees:next("
         'gb_trees:iterator_from(erlang:phash2(<<"cart-7">>, 4294967295), Tree)))'

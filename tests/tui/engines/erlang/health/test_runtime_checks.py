@@ -14,10 +14,10 @@ from tests.tui.engines.erlang.scenarios import ALL, ONLY_D, A, B, C, changed, di
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Pid
 from tui.engines.erlang.health.checker import ErlangHealthChecker
-from tui.engines.erlang.health.links import connect_step, recovery_notes
+from tui.engines.erlang.health.links import connect_step, partition_healing_advice
 from tui.engines.erlang.readers.global_locks import LockTracker
 from tui.engines.erlang.readers.limits import parse_usage
-from tui.engines.erlang.replies import BeamAnswers, UnreachableNodes
+from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes
 from tui.engines.erlang.runtime_state import Distribution, GlobalLock
 
 needs_erlang = pytest.mark.skipif(not ERLANG, reason="Debian's erlang-base is not installed")
@@ -79,7 +79,7 @@ def test_lock_is_not_reported_while_a_node_is_stuck():
 
 
 def unconnected(settings):
-    return {name: BeamAnswers(frozenset(), distribution=own) for name, own in settings.items()}
+    return {name: BeamNodeState(frozenset(), distribution=own) for name, own in settings.items()}
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ def unconnected(settings):
 )
 def test_nodes_that_can_never_connect_get_a_cause_instead_of_a_call(settings, subcode):
     assert subcodes(unconnected(settings)) == [(subcode, ("b@h",))]
-    assert recovery_notes(unconnected(settings)) == ()
+    assert partition_healing_advice(unconnected(settings)) == ()
 
 
 def test_suggested_connection_starts_at_the_node_that_can_open_it():
@@ -167,12 +167,12 @@ async def test_suggested_call_connects_a_node_and_a_short_name_is_explained(tmp_
 def suggested_calls(shell):
     """Return calls with their results, as `io:format("~0p")` prints them."""
     return {
-        shell.start_applications(["sasl"]): "{ok,[sasl]}",
-        shell.start_applications(["mnesia", "sasl"]): "[{ok,[mnesia]},{ok,[]}]",
+        shell.format_start_applications(["sasl"]): "{ok,[sasl]}",
+        shell.format_start_applications(["mnesia", "sasl"]): "[{ok,[mnesia]},{ok,[]}]",
         shell.call("mnesia", "start"): "ok",
         shell.call("mnesia", "dump_tables", shell.atoms([])): "{atomic,ok}",
         shell.connect_node("a-1@::1"): "ignored",
-        shell.call("erlang", "tuple_size", shell.stack_trace("<0.0.0>")): "2",
+        shell.call("erlang", "tuple_size", shell.format_stack_trace_call("<0.0.0>")): "2",
         shell.atoms(["end", "My-app", "it's", '#{"}']): "['end','My-app','it\\'s','#{\"}']",
     }
 

@@ -14,7 +14,7 @@ from tests.tui.engines.erlang.scenarios import diagnose
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term
 from tui.engines.erlang.rabbitmq.reader import read_broker
-from tui.engines.erlang.replies import BeamAnswers, UnreachableNodes, items, node_names
+from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes, items, node_names
 from tui.engines.erlang.rpc import calls
 from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, NoAnswer, RemoteCall
 
@@ -55,7 +55,7 @@ async def replay_node(name: str, responses: Responses):
     """Return the node's input for the health checks, and the checks that were skipped."""
 
     async def ask(requests: list[RemoteCall]) -> list[CallAnswer]:
-        assert all(map(calls.is_allowed, requests))
+        assert all(map(calls.is_call_allowed, requests))
         encoded = (responses.get(_key(request)) for request in requests)
         return [decode_term(bytes.fromhex(raw), 0)[0] if raw else NO_ANSWER for raw in encoded]
 
@@ -63,7 +63,7 @@ async def replay_node(name: str, responses: Responses):
     broker, skipped = await read_broker(NodeId(name), ask)
     assert broker is not None
     databases = node_names(items(running)[0] if items(running) else [])
-    state = BeamAnswers(node_names(connected), mnesia_nodes=databases, schema=broker.members)
+    state = BeamNodeState(node_names(connected), mnesia_nodes=databases, schema=broker.members)
     return state._replace(broker=broker, named=True), skipped
 
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any, cast
 
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
-from tui.engines.erlang.readers.applications import PROCESSES_MAX, TreeReader
-from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_of
+from tui.engines.erlang.readers.applications import PROCESSES_MAX, SupervisionTreeReader
+from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
 from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
     DESCRIBED_SUPERVISED,
@@ -52,11 +52,11 @@ class Node:
         self.active: CallAnswer | None = [(Atom("active"), CHILDREN)]
         self.sent = 0
 
-    def reader(self) -> TreeReader:
-        return TreeReader(HERE, self.run, self.serve)
+    def reader(self) -> SupervisionTreeReader:
+        return SupervisionTreeReader(HERE, self.run, self.serve)
 
     async def serve(self, question: RemoteCall) -> CallAnswer | None:
-        assert question == count_children_of(pid(WIDE))
+        assert question == count_children_call(pid(WIDE))
         return self.active
 
     async def run(self, expression: Term, variables: list[Term]) -> object:
@@ -153,4 +153,4 @@ async def test_failed_call_returns_no_applications() -> None:
     async def refuse(_expression: Term, _variables: list[Term]) -> object:
         return (Atom("badrpc"), Atom("nodedown"))
 
-    assert await TreeReader(HERE, refuse, Node().serve).read(VERSIONS, CHILDREN) == ()
+    assert await SupervisionTreeReader(HERE, refuse, Node().serve).read(VERSIONS, CHILDREN) == ()

@@ -19,7 +19,7 @@ from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, ErlangRef, Map, Pid, Term
 from tui.engines.erlang.elixir.horde import find_instances
 from tui.engines.erlang.elixir.remote import Remote
-from tui.engines.erlang.node_details import ErlangAnswers, extras
+from tui.engines.erlang.node_details import ErlangAnswers, detail_rows
 from tui.engines.erlang.readers.libraries import (
     UNKNOWN,
     ClusterNames,
@@ -28,8 +28,8 @@ from tui.engines.erlang.readers.libraries import (
     LibraryState,
     Topology,
     Tracker,
-    libraries_read,
-    library_lines,
+    detected_library_names,
+    library_detail_rows,
 )
 from tui.engines.erlang.replies import format_term
 from tui.engines.erlang.rpc.calls import (
@@ -37,8 +37,8 @@ from tui.engines.erlang.rpc.calls import (
     CallAnswer,
     ForbiddenError,
     RemoteCall,
-    call_bytes,
-    is_allowed,
+    encode_call,
+    is_call_allowed,
 )
 
 A, C = "a@127.0.0.1", "c@127.0.0.1"
@@ -107,7 +107,7 @@ class Node:
     async def ask(self, questions: Sequence[RemoteCall]) -> list[CallAnswer]:
         """Respond to a remote call."""
         self.asked += questions
-        assert all(is_allowed(question) for question in questions)
+        assert all(is_call_allowed(question) for question in questions)
         if any((each.module, each.function) in self.silent for each in questions):
             raise ErlangError(f"{A} does not answer")
         return [self._answer(each) for each in questions]
@@ -216,7 +216,7 @@ async def test_arbitrary_responses_still_produce_lines() -> None:
         for junk in (*ZOO, NO_ANSWER):
             node = Node()
             node.other[key] = junk
-            assert all(figure for _, figure in library_lines(await node.read()))
+            assert all(figure for _, figure in library_detail_rows(await node.read()))
 
 
 async def _all() -> Node:
@@ -239,9 +239,9 @@ async def _all() -> Node:
     ],
 )
 def test_mutating_or_revealing_calls_are_forbidden(question: RemoteCall) -> None:
-    assert not is_allowed(question)
+    assert not is_call_allowed(question)
     with pytest.raises(ForbiddenError):
-        call_bytes(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
+        encode_call(question, MYSELF, ErlangRef(MYSELF.node, 4, (1, 0, 0)))
 
 
 async def test_libraries_are_read_over_a_connection() -> None:
@@ -261,7 +261,7 @@ async def test_libraries_are_read_over_a_connection() -> None:
         assert ("Swarm", "2 names, 1 here: worker:c:2") in shown
         assert any(text.endswith("libring)") for _, text in shown)
         assert fake.others == []
-        assert all(is_allowed(RemoteCall(*call)) for call in fake.calls)
+        assert all(is_call_allowed(RemoteCall(*call)) for call in fake.calls)
 
 
 @pytest.mark.wording
@@ -270,11 +270,11 @@ def test_running_library_that_was_not_read_is_reported() -> None:
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
         libraries=LibraryState(swarm=ClusterNames(0, 0)),
     )
-    assert dict(extras(said)) == {
+    assert dict(detail_rows(said)) == {
         "Swarm": "0 names, 0 here",
         "also runs": "horde 0.10.0, swarm 3.4.0 (not inspected: horde)",
     }
-    assert libraries_read(said.libraries) == {"swarm"}
+    assert detected_library_names(said.libraries) == {"swarm"}
 
 
 @pytest.mark.wording
@@ -287,7 +287,7 @@ def test_lines_are_truncated_without_cutting_numbers() -> None:
         ),
         trackers=(Tracker("t", 1_204, -1, 1),),
     )
-    assert list(library_lines(held)) == [
+    assert list(library_detail_rows(held)) == [
         ("Horde rooms", "12 members (n0, n1, n2, n3 and 8 more); 1 child here"),
         ("Horde one", "2 members (n@a, n@b); 1 name, 1 here: x"),
         ("Phoenix t", "1,204 presences; 1 shard"),
@@ -296,21 +296,21 @@ def test_lines_are_truncated_without_cutting_numbers() -> None:
 
 @pytest.mark.wording
 def test_lines_for_each_state_of_a_library() -> None:
-    assert dict(library_lines(STATE)) == {
+    assert dict(library_detail_rows(STATE)) == {
         "Horde My.Names": "2 members (a, c); 3 names, 2 here: room-a3, room-b1",
         "Horde My.Rooms": "2 members (a, c); 4 children here",
         "Swarm": "2 names, 1 here: worker:c:2",
         "Phoenix My.Tracker": "8 presences, 2 here; 2 shards",
         "libcluster": "pubs using Epmd",
     }
-    assert dict(library_lines(NOT_UNDERSTOOD)) == {
+    assert dict(library_detail_rows(NOT_UNDERSTOOD)) == {
         "Horde My.Names": "members unreadable; names unreadable",
         "Horde My.Rooms": "members unreadable; children unreadable",
         "Swarm": "names unreadable",
         "Phoenix My.Tracker": "presences unreadable",
     }
     partial = LibraryState((Horde("rooms", answers=False),), ClusterNames(1_000_000))
-    assert dict(library_lines(partial)) == {
+    assert dict(library_detail_rows(partial)) == {
         "Horde rooms": "not responding",
         "Swarm": "1,000,000 names",
     }

@@ -17,7 +17,13 @@ from tui.engines.erlang.readers.processes import (
     estimate_handled_messages,
 )
 from tui.engines.erlang.rpc.abstract_format import READS
-from tui.engines.erlang.rpc.calls import ForbiddenError, RemoteCall, call_bytes, is_allowed, program
+from tui.engines.erlang.rpc.calls import (
+    ForbiddenError,
+    RemoteCall,
+    encode_call,
+    eval_program_call,
+    is_call_allowed,
+)
 from tui.engines.erlang.rpc.programs import (
     BUSIEST,
     DESCRIBED,
@@ -65,11 +71,14 @@ def test_programs_call_only_read_only_functions() -> None:
 
 
 def test_no_other_program_is_ever_sent() -> None:
-    assert is_allowed(program(BUSIEST, [(Atom("From"), 1)]))
+    assert is_call_allowed(eval_program_call(BUSIEST, [(Atom("From"), 1)]))
     changed = (*cast("Any", BUSIEST)[:2], BUSIEST)
-    for question in (program(changed, []), RemoteCall("erl_eval", "exprs", ([BUSIEST], []))):
+    for question in (
+        eval_program_call(changed, []),
+        RemoteCall("erl_eval", "exprs", ([BUSIEST], [])),
+    ):
         with pytest.raises(ForbiddenError):
-            call_bytes(question, ME, ErlangRef(ME.node, 7, (1, 0, 0)))
+            encode_call(question, ME, ErlangRef(ME.node, 7, (1, 0, 0)))
 
 
 class Node:

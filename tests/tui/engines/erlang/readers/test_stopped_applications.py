@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from tests.tui.engines.erlang.fake import chars
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.readers.stopped_applications import NodeApplications, StoppedReader
-from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, RemoteCall, is_allowed
+from tui.engines.erlang.readers.stopped_applications import (
+    ApplicationStatusReader,
+    NodeApplications,
+)
+from tui.engines.erlang.rpc.calls import NO_ANSWER, CallAnswer, RemoteCall, is_call_allowed
 
 NAME = "b@h"
 PROCESS = Pid(Atom(NAME), 80, 0, 7)
@@ -27,7 +30,7 @@ class Node:
         self.asked: list[str] = []
 
     async def ask(self, questions: list[RemoteCall]) -> list[CallAnswer]:
-        assert all(map(is_allowed, questions))
+        assert all(map(is_call_allowed, questions))
         return [self._answer(each) for each in questions]
 
     def _answer(self, question: RemoteCall) -> CallAnswer:
@@ -66,7 +69,7 @@ class Node:
 
 
 async def read_applications(node: Node) -> NodeApplications:
-    found = await StoppedReader(NAME, node.ask).read()
+    found = await ApplicationStatusReader(NAME, node.ask).read()
     assert found is not None
     return found
 
@@ -83,7 +86,7 @@ async def test_started_application_that_is_not_running_has_given_up() -> None:
 
 async def test_applications_are_not_reported_stopped_while_another_starts() -> None:
     node = Node()
-    reader = StoppedReader(NAME, node.ask)
+    reader = ApplicationStatusReader(NAME, node.ask)
     await reader.read()
     node.started, node.running, node.starting = {}, {}, ["mailer"]
     found = await reader.read()
@@ -120,7 +123,7 @@ async def test_loaded_module_distinguishes_stopped_application_from_library() ->
 
 async def test_application_seen_running_stays_stopped_after_a_node_restart() -> None:
     node = Node()
-    reader = StoppedReader(NAME, node.ask)
+    reader = ApplicationStatusReader(NAME, node.ask)
     assert await reader.read() == NodeApplications(runs=frozenset(("kernel", "quiz")))
     node.loaded.remove("quiz")
     del node.running["quiz"], node.started["quiz"]

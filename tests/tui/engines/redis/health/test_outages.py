@@ -67,7 +67,7 @@ async def test_status_log_and_screens_show_the_same_verdict(case: str) -> None:
     assert shown.tone == "bad"
     assert seen.status.verdict.startswith(shown.text)
     lines: list[str] = []
-    PlainLog(lines.append).show(seen.view, seen.poll.at)
+    PlainLog(lines.append).print_new_events(seen.view, seen.poll.at)
     assert lines[-1].endswith(f"  --  {seen.status.verdict}")
     for paint in (home.paint, ring.paint):
         for width, height in ((120, 36), (80, 24)):

@@ -17,7 +17,7 @@ from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.health.horde import find_horde_problems
 from tui.engines.erlang.elixir.health.processes import (
     describe_duplicates,
-    find_duplicates,
+    find_duplicate_names,
     find_hung_processes,
 )
 from tui.engines.erlang.elixir.health.routing import find_pubsub_problems, find_ring_problems
@@ -48,7 +48,7 @@ class ApplicationHealthChecker:
         absent.
         """
         steady = {node: state for node, state in states.items() if not state.is_changing}
-        duplicates = find_duplicates(steady)
+        duplicates = find_duplicate_names(steady)
         # Each name is timed separately, because processes that move are duplicated one at a time.
         self._duplicated_since = {key: self._duplicated_since.get(key, at) for key in duplicates}
         lasting = {

@@ -33,8 +33,8 @@ def find_horde_problems(
         }
         findings = (
             _check_quorum(instances),
-            _check_agreement(states, instances),
-            _check_running(states, instances),
+            _check_member_agreement(states, instances),
+            _check_horde_running(states, instances),
             _check_absent_members(states, instances, responding | reported),
         )
         yield from ((name, finding) for finding in findings if finding)
@@ -60,7 +60,7 @@ def _check_quorum(instances: Instances) -> Finding | None:
     )
 
 
-def _check_agreement(states: States, instances: Instances) -> Finding | None:
+def _check_member_agreement(states: States, instances: Instances) -> Finding | None:
     """Report connected nodes that don't list each other as live Horde members, or whose member
     lists differ.
     """
@@ -95,7 +95,7 @@ def _check_agreement(states: States, instances: Instances) -> Finding | None:
     )
 
 
-def _check_running(states: States, instances: Instances) -> Finding | None:
+def _check_horde_running(states: States, instances: Instances) -> Finding | None:
     """Report members on which the Horde process isn't running, although they run the same
     applications as their peers.
     """

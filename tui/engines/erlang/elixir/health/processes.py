@@ -21,7 +21,7 @@ Duplicates = Mapping[tuple[str, str], tuple[NodeId, ...]]
 """The nodes that run each duplicated name, by registry and name."""
 
 
-def find_duplicates(states: States) -> Duplicates:
+def find_duplicate_names(states: States) -> Duplicates:
     """Return the process names that should be unique in the cluster but have a running process on
     more than one node.
     """
@@ -73,21 +73,21 @@ def find_hung_processes(states: States) -> Iterator[tuple[str, Finding]]:
         for state in states.values()
         for name, pid in state.callees.items()
     }
-    waits = _wait_graph(blocked, callees)
+    waits = _build_wait_for_graph(blocked, callees)
     findings: dict[frozenset[Pid], Finding] = {}
     for pid, server in sorted(hung.items(), key=lambda item: -len(item[1].callers)):
         runs_elixir = "elixir" in states[NodeId(pid.node)].applications
         shell = Shell.ELIXIR if runs_elixir else Shell.ERLANG
-        if cycle := _cycle_through(pid, waits):
-            finding = _describe_deadlock(server, cycle, blocked, shell, callees)
+        if cycle := _find_wait_cycle(pid, waits):
+            finding = _deadlock_finding(server, cycle, blocked, shell, callees)
             findings.setdefault(frozenset(cycle), finding)
         elif waits.get(pid) not in hung:
-            findings[frozenset([pid])] = _describe_hung(server, shell)
+            findings[frozenset([pid])] = _hung_process_finding(server, shell)
     for processes, finding in list(findings.items())[:HUNG_FINDINGS_MAX]:
         yield " ".join(sorted(map(format_pid, processes))), finding
 
 
-def _wait_graph(
+def _build_wait_for_graph(
     blocked: Mapping[Pid, BlockedProcess], callees: Mapping[tuple[str, str], Pid]
 ) -> dict[Pid, Pid]:
     """Return a mapping from each waiting process to the process that it is known to be waiting for.
@@ -97,7 +97,7 @@ def _wait_graph(
     by_name = {(server.name, str(pid.node)): pid for pid, server in blocked.items() if server.name}
     by_name |= callees
 
-    def resolve(target: Target) -> Pid | None:
+    def resolve_target_pid(target: Target) -> Pid | None:
         return (
             target if isinstance(target, Pid) else by_name.get((plain_name(target[0]), target[1]))
         )
@@ -110,7 +110,7 @@ def _wait_graph(
         if caller not in blocked or blocked[caller].monitored
     }
     for pid, server in blocked.items():
-        targets = [target for target in map(resolve, server.monitored) if target]
+        targets = [target for target in map(resolve_target_pid, server.monitored) if target]
         if len(server.monitored) > 1:  # Only a local supervisor is assumed to be the callee.
             targets = [
                 t for t in targets if t.node == pid.node and t in blocked and blocked[t].child
@@ -120,7 +120,7 @@ def _wait_graph(
     return waits
 
 
-def _cycle_through(start: Pid, waits: Mapping[Pid, Pid]) -> list[Pid]:
+def _find_wait_cycle(start: Pid, waits: Mapping[Pid, Pid]) -> list[Pid]:
     """Return the processes of the cycle that contains `start`, or an empty list if there is none."""
     chain = [start]
     while (following := waits.get(chain[-1])) and following not in chain:
@@ -128,7 +128,7 @@ def _cycle_through(start: Pid, waits: Mapping[Pid, Pid]) -> list[Pid]:
     return chain if following == start else []
 
 
-def _describe_deadlock(
+def _deadlock_finding(
     server: BlockedProcess,
     cycle: list[Pid],
     blocked: Mapping[Pid, BlockedProcess],
@@ -146,13 +146,13 @@ def _describe_deadlock(
         f"Calls hang at {members[0]}: deadlock",
         f"{joined(members)} wait for each other",
         tuple(sorted({NodeId(str(pid.node)) for pid in cycle})),
-        next_step=f"run {shell.call('erlang', 'exit', pid, shell.atom('kill'))} on {victim.node}",
+        next_step=f"run {shell.call('erlang', 'exit', pid, shell.format_atom('kill'))} on {victim.node}",
         short_step="kill one of them",
         subcode="deadlock",
     )
 
 
-def _describe_hung(server: BlockedProcess, shell: Shell) -> Finding:
+def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     node = NodeId(str(server.process.node))
     subject = f"`{server.label or format_pid(server.process)}` on {node}"
     if server.child:
@@ -168,7 +168,7 @@ def _describe_hung(server: BlockedProcess, shell: Shell) -> Finding:
         f"Supervisor {subject} hangs" if server.is_supervisor else f"Calls hang at {subject}",
         cause,
         (node,),
-        next_step=f"run {shell.stack_trace(format_pid(server.child or server.process))} there",
+        next_step=f"run {shell.format_stack_trace_call(format_pid(server.child or server.process))} there",
         short_cause="a child doesn't finish starting" if server.child else "the server is blocked",
         short_step="inspect its stack",
         subcode="supervisor-hung" if server.is_supervisor else "server-hung",

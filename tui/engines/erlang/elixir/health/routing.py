@@ -15,7 +15,7 @@ from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.erlang.hash_rings import format_removal
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import joined
-from tui.view.ring_ranges import differing_fraction, shares
+from tui.view.ring_ranges import differing_fraction, ownership_fractions
 
 
 def find_pubsub_problems(states: States) -> Iterator[tuple[str, Finding]]:
@@ -49,7 +49,7 @@ def _check_pools(
     sizes = len(pubsubs[sender].pool), len(pubsubs[receiver].pool)
     return Finding(
         "views-differ",
-        f"{_percent(worst)} of the {name} broadcasts from {sender} miss {joined(receivers)}",
+        f"{_format_percent(worst)} of the {name} broadcasts from {sender} miss {joined(receivers)}",
         f"pool_size is {sizes[0]} on {sender} and {sizes[1]} on {receiver}",
         tuple(sorted({node for pair in lost for node in pair})),
         next_step="set the same pool_size on every node",
@@ -93,14 +93,14 @@ def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[tupl
     for name in sorted({name for state in states.values() for name in state.rings}):
         rings = {n: state.rings[name] for n, state in sorted(states.items()) if name in state.rings}
         findings = (
-            _check_inspector_names(name, states, rings)
+            _check_inspectors_in_ring(name, states, rings)
             or _check_ring_agreement(name, states, rings),
             _check_ring_owners(name, states, rings, responding),
         )
         yield from ((name, finding) for finding in findings if finding)
 
 
-def _check_inspector_names(
+def _check_inspectors_in_ring(
     name: str, states: States, rings: Mapping[NodeId, RingLayout]
 ) -> Finding | None:
     """Report the names of other masterless commands in a ring. This command removes only its own."""
@@ -116,7 +116,7 @@ def _check_inspector_names(
     table = f"{RING_PREFIX}Elixir.{name}"
     table = table if table in states[node].registered else f"{RING_PREFIX}{name}"
     calls = "; ".join(format_removal(table, member) for member in members)
-    fraction = _percent(sum(map(shares(rings[node]).__getitem__, members)))
+    fraction = _format_percent(sum(map(ownership_fractions(rings[node]).__getitem__, members)))
     return Finding(
         "queries-refused",
         f"Ring {name} routes {fraction} of its keys to {joined(members)}",
@@ -144,7 +144,7 @@ def _check_ring_agreement(
         cause = f"the ring on {odd} lacks {joined(missing)}"
     elif extra := sorted({*rings[odd].members} - {*rings[usual].members}):
         cause = f"the ring on {odd} also has {joined(extra)}"
-    fraction = _percent(differing_fraction(rings[odd], rings[usual]))
+    fraction = _format_percent(differing_fraction(rings[odd], rings[usual]))
     return Finding(
         "owners-disagree",
         f"{odd} routes {fraction} of the keys of ring {name} differently from {joined(others)}",
@@ -170,7 +170,7 @@ def _check_ring_owners(
             if not member.startswith(INSPECTOR_PREFIXES)
         ]
         if absent:
-            fraction = _percent(sum(map(shares(layout).__getitem__, absent)))
+            fraction = _format_percent(sum(map(ownership_fractions(layout).__getitem__, absent)))
             is_hidden = states[node].hidden.issuperset(absent)
             verb, pronoun = ("is", "it") if len(absent) == 1 else ("are", "them")
             step = f"start {pronoun}, or remove {pronoun} from the ring"
@@ -188,5 +188,5 @@ def _check_ring_owners(
     return None
 
 
-def _percent(fraction: float) -> str:
+def _format_percent(fraction: float) -> str:
     return f"{fraction:.0%}" if fraction >= 0.01 else "under 1%"
