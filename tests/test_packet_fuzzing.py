@@ -10,6 +10,7 @@ from cluster.encryption import Keyring
 from tests.bench.fuzz import Fuzz
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sealed", [False, True])
 def test_corrupted_packets_never_crash_a_node(sealed: bool, tmp_path: Path) -> None:
     secret = tmp_path / "secret"

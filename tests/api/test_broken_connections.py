@@ -54,6 +54,7 @@ async def first_line(address: Address, request: bytes, tls: ssl.SSLContext | Non
     return b""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("loop", LOOPS)
 def test_server_survives_a_break_at_every_step_of_a_request(
@@ -91,6 +92,7 @@ def test_server_survives_a_break_at_every_step_of_a_request(
     assert escaped_exceptions(loop, scenario) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "target", ["http://[", "http://a:b/", "http://a:99999/", "//[/", "http://xn--a/"]
 )

@@ -64,6 +64,7 @@ def test_up_prints_the_addresses_of_each_node(nodes: list[dict[str, Any]]) -> No
     }
 
 
+@pytest.mark.slow
 def test_status_json_has_the_documented_keys(at: str, nodes: list[dict[str, Any]]) -> None:
     said = run_json("status", at)
     assert {"verdict", "agree", "fine", "nodes", "incidents", "ring"} <= set(said)
@@ -88,6 +89,7 @@ def test_members_ring_and_transfers_report_the_cluster_state(at: str) -> None:
         assert run(word, at).returncode == 0
 
 
+@pytest.mark.slow
 def test_binary_value_round_trips(at: str, nodes: list[dict[str, Any]]) -> None:
     value = bytes(range(256))
     key = "any key/with ü and %"
@@ -101,6 +103,7 @@ def test_binary_value_round_trips(at: str, nodes: list[dict[str, Any]]) -> None:
     assert said["proof"]["outcome"] == "ok"
 
 
+@pytest.mark.slow
 def test_get_of_a_deleted_key_exits_with_1(at: str) -> None:
     run("kv", "put", "gone", "x", "--at", at)
     context = run_json("kv", "get", "gone", "--at", at)["context"]
@@ -142,6 +145,7 @@ def test_siblings_are_shown_and_resolved_with_their_context(at: str) -> None:
     assert run("kv", "get", "both", "--at", at).stdout == b"xy"
 
 
+@pytest.mark.slow
 def test_oversized_key_gives_a_one_line_error(at: str) -> None:
     ran = run("kv", "put", "k" * 1_025, "x", "--at", at)
     assert ran.returncode == 2
@@ -149,6 +153,7 @@ def test_oversized_key_gives_a_one_line_error(at: str) -> None:
     assert b"1024" in ran.stderr
 
 
+@pytest.mark.slow
 def test_fault_is_rejected_without_allow_faults(at: str) -> None:
     assert b"--allow-faults" in run("fault", "partition", "n1", "--at", at).stderr
     ran = run("fault", "cut", "n1", "--at", at)
@@ -156,6 +161,7 @@ def test_fault_is_rejected_without_allow_faults(at: str) -> None:
     assert b"--allow-faults" in ran.stderr
 
 
+@pytest.mark.slow
 def test_fault_for_an_unknown_node_lists_the_known_nodes(at: str) -> None:
     ran = run("fault", "cut", "n9", "--at", at)
     assert ran.returncode == 2

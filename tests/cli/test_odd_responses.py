@@ -55,6 +55,7 @@ def test_huge_content_length_is_not_allocated() -> None:
         assert exit_status("kv", "get", "a", "--at", address) == 3
 
 
+@pytest.mark.slow
 def test_record_fails_and_leaves_no_file_if_no_facts_arrive(tmp_path: Path) -> None:
     file = tmp_path / "empty.rec"
     with serving(b'{"name": "n1", "epoch": 1}') as address:

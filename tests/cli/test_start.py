@@ -87,6 +87,7 @@ def started(*places: Path) -> subprocess.CompletedProcess[str]:
     )
 
 
+@pytest.mark.slow
 def test_package_with_the_same_name_on_the_path_is_ignored(tmp_path: Path) -> None:
     (tmp_path / "cluster.py").write_text("raise SystemExit('theirs')\n", encoding="utf-8")
     assert "theirs" not in started(tmp_path, ROOT).stderr

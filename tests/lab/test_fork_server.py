@@ -28,6 +28,7 @@ def command_line(pid: int) -> str:
     return Path(f"/proc/{pid}/cmdline").read_bytes().rstrip(b"\0").decode()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not can_fork(), reason="this system does not hand orphans to whom we want")
 async def test_forked_node_is_a_child_process_and_outlives_the_server(tmp_path: Path) -> None:
     server = ForkServer(node_environment())

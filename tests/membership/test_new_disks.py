@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from copy import deepcopy
 
+import pytest
+
 from cluster.inputs import DrainCommand, LeaveCommand
 from cluster.messages import DeleteRequest, GetRequest, PutRequest, ReadResponse, WriteResponse
 from cluster.sim.disk import Disk
@@ -52,6 +54,7 @@ def suspects(world: World) -> set[str]:
     return known & {node.name for node in world.live() if node.transfers.unproven}
 
 
+@pytest.mark.slow
 def test_possible_data_loss_is_reported_when_a_quorum_returns_with_new_disks() -> None:
     world = written()
     assert not suspects(world), "a new cluster has lost nothing"

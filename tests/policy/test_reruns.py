@@ -32,6 +32,7 @@ def test_with_processes():
 """
 
 
+@pytest.mark.slow
 def test_only_a_test_with_real_processes_gets_a_second_attempt(tmp_path):
     shutil.copy(Path(__file__).parents[1] / "conftest.py", tmp_path)
     (tmp_path / "pytest.ini").write_text("[pytest]\nmarkers = real\n")

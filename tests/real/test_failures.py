@@ -32,6 +32,7 @@ async def nothing_lost(on: Stage) -> None:
     assert audit.checked == on.quiz.acknowledged >= 40
 
 
+@pytest.mark.slow
 async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converges() -> None:
     async with stage() as on:
         await on.lab.kill(N4)
@@ -45,6 +46,7 @@ async def test_killed_node_loses_no_acknowledged_answer_and_the_cluster_converge
         await nothing_lost(on)
 
 
+@pytest.mark.slow
 async def test_two_second_pause_does_not_mark_the_node_as_dead() -> None:
     async with stage() as on:
         await on.lab.pause(N2)

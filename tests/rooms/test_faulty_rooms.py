@@ -225,6 +225,7 @@ def test_reopening_resets_the_failure_counts() -> None:
     assert show.say("n1", "r", {}) == 1
 
 
+@pytest.mark.slow
 def test_occasional_failures_do_not_cause_a_quarantine() -> None:
     show = start()
     open_room(show, "r")

@@ -45,6 +45,7 @@ def test_heir_keeps_the_state_of_a_process_that_crashes_during_a_record_read(
     assert show.scores("n1", "room-7") == {"ada": 10}
 
 
+@pytest.mark.slow
 def test_casts_during_a_move_are_acknowledged(show: Show) -> None:
     show.open("n1", "room-7")
     home = show.runner("room-7")

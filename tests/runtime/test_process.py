@@ -126,6 +126,7 @@ def test_missing_arguments_print_one_line_and_exit_with_2(arguments: list[str]) 
     assert done.stderr.count(b"\n") == 1
 
 
+@pytest.mark.slow
 @pytest.mark.real
 def test_second_process_in_a_directory_is_rejected_with_the_pid_of_the_owner(
     tmp_path: Path,

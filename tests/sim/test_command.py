@@ -139,6 +139,7 @@ def interrupt_sweep() -> tuple[int, str, str, str]:
     return it.returncode, first_line, said, errors
 
 
+@pytest.mark.slow
 def test_interrupted_sweep_reports_its_progress() -> None:
     status, first_line, summary, errors = interrupt_sweep()
     assert status == 130
@@ -154,6 +155,7 @@ def test_wording_of_an_interrupted_sweep() -> None:
     assert re.match(r"interrupted after \d+ of 5000 seeds, 0 failed; ", summary)
 
 
+@pytest.mark.slow
 def test_runs_are_identical_under_different_hash_seeds() -> None:
     with Sweep(2, twice=True) as crew:
         found = list(crew.play([SHORT, replace(SHORT, seed=2)]))
@@ -208,6 +210,7 @@ def test_shrinking_keeps_only_the_episodes_that_cause_the_violation() -> None:
     assert len(tries) <= 60
 
 
+@pytest.mark.slow
 def test_run_is_exported_for_elle_cli_and_shiviz(tmp_path: Path) -> None:
     folder, trace = tmp_path / "new" / "elle", tmp_path / "trace"
     words = ("--once", "--seed", "1", "--nodes", "3", "--for", "4", "--faults", "calm")

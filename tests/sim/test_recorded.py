@@ -15,6 +15,7 @@ from tui.recording.writer import Writer
 WORLD = ["sim", "--seed", "3", "--nodes", "3", "--rooms", "0", "--for", "9"]
 
 
+@pytest.mark.slow
 def test_faults_occur_on_schedule_and_recordings_are_reproducible(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

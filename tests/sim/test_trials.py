@@ -18,6 +18,7 @@ LASTING_US = 12 * SECOND
 ROOMS = 12
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("faults", [name for name in NAMES if name != "voters"])
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:

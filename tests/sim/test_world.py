@@ -68,6 +68,7 @@ def a_stormy_minute(seed: int) -> str:
     return f"{world.digest()} {world.delivered}"
 
 
+@pytest.mark.slow
 def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
     told = [
         subprocess.run(

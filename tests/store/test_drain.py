@@ -169,6 +169,7 @@ def test_drained_node_coordinates_requests_without_owning_partitions(world: Worl
     assert (row.done, row.leaving, row.partitions, row.waiting_on) == (True, False, 0, "")
 
 
+@pytest.mark.slow
 def test_drain_survives_a_restart_and_can_be_reverted(
     world: World,
 ) -> None:
@@ -186,6 +187,7 @@ def test_drain_survives_a_restart_and_can_be_reverted(
         assert read(world, "n3", b"key%d" % i) == {b"v%d" % i}
 
 
+@pytest.mark.slow
 def test_false_death_declaration_does_not_end_a_drain(world: World) -> None:
     world.call("n3", DrainCommand(on=True))
     world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")

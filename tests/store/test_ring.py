@@ -81,6 +81,7 @@ def test_partition_is_a_contiguous_hash_range(key: bytes) -> None:
     assert partition_of(key, 64) == key_hash(key) // (2**32 // 64)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", [120, pytest.param(1_000, marks=pytest.mark.slow)])
 def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> None:
     """With 3 to 20 nodes and 1,024 partitions, each node's load and the mean movement are bounded."""

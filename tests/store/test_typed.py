@@ -206,6 +206,7 @@ def test_replica_uses_a_new_actor_after_a_restart_wipe_or_drop(world: World, how
     assert {read(world, at, key) for at in NAMES} == {("counter", 4)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(6))
 def test_counters_and_sets_are_exact_under_random_faults(seed: int) -> None:
     print(f"seed {seed}")

@@ -19,6 +19,7 @@ from tests.streams.topic_world import all_have, carried, cluster, publish, seen
 # --- the tree ------------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @given(st.integers(1, 200), st.integers(1, 8), st.text(min_size=1, max_size=5))
 def test_member_links_form_a_spanning_tree(count: int, branches: int, topic: str) -> None:
     names = [NodeId(f"n{i:03}") for i in range(count)]

@@ -163,6 +163,7 @@ def test_pipeline_declared_on_any_node_is_known_to_all_nodes() -> None:
     assert sorted(s.stages for s in started) == [("answers",), ("grade",), ("store",)]
 
 
+@pytest.mark.slow
 def test_stopped_pipeline_runs_nowhere_and_can_be_declared_again() -> None:
     world = world_of(3)
     declare(world, three("unbounded"))

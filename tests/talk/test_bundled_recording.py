@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from cluster.experiments.pairs.model import PAIRS
 from talk.check import check
 from talk.deck.parser import open_deck
@@ -15,6 +17,7 @@ ADDED_MAX = 10
 """Maximum number of slides that can be missing from the recording."""
 
 
+@pytest.mark.slow
 async def test_every_claim_holds_in_the_bundled_recording() -> None:
     deck = open_deck(str(SLIDES / "road.md"), measures=MEASURES, experiment_names=frozenset(PAIRS))
     assert deck.fallback == "road.rec"

@@ -61,6 +61,7 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
     assert as_json(again, 1) == as_json(good, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     bad: DeckReport,

@@ -75,6 +75,7 @@ def _made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, DeckReport]:
     return path, asyncio.run(rehearse(read(TWO), path))
 
 
+@pytest.mark.slow
 async def test_replay_holds_the_same_claims(
     made: tuple[Path, DeckReport],
 ) -> None:

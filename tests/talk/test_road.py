@@ -89,6 +89,7 @@ def visible_text(slide: Slide) -> str:
     return " ".join((slide.title, slide.subtitle, *cells))
 
 
+@pytest.mark.slow
 def test_notes_mark_every_key_press() -> None:
     for slide in road().slides:
         holds = sum(isinstance(step, Hold) for cue in slide.cues for step in cue.steps)

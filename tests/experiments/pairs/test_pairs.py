@@ -66,6 +66,7 @@ def test_the_claims_of_every_pair_hold_over_many_seeds(name: str, number: int) -
 # --- failure detection -------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_pause_causes_a_death_under_heartbeats_but_not_under_swim() -> None:
     record = judged(run_experiment("missed-heartbeat", SEED))
     wrong, right = values(record, "replicas-moved")
@@ -307,6 +308,7 @@ def test_wording_of_a_broken_claim() -> None:
     assert lines[-1] == "  3 of 4 checks passed"
 
 
+@pytest.mark.slow
 def test_command_lists_the_pairs_without_a_name() -> None:
     ran = run()
     assert ran.returncode == 0, ran.stderr

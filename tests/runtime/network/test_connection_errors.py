@@ -51,6 +51,7 @@ def test_error_of_one_connection_closes_it_and_any_other_stops_the_node(loop: st
     assert [type(defect) for defect in defects] == [ValueError]
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(sys.platform != "linux", reason="NOT TESTED: prlimit and /proc need Linux")
 def test_node_serves_again_after_it_ran_out_of_file_descriptors(tmp_path: Path) -> None:

@@ -75,6 +75,7 @@ def test_ignored_fencing_token_is_detected(monkeypatch: pytest.MonkeyPatch) -> N
     assert first_broken("vanish") == "fences"
 
 
+@pytest.mark.slow
 def test_question_without_a_timer_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(RoomRunner, "set_timers", lambda _self, _process: None)
     assert first_broken("kills") in ("names", "liveness")

@@ -236,6 +236,7 @@ PIECES = st.sampled_from(
 )
 
 
+@pytest.mark.slow
 @given(st.lists(PIECES | st.text(max_size=30), max_size=14).map("\n".join))
 def test_arbitrary_text_raises_only_deck_errors(text: str) -> None:
     error = tried(text)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson, tutorial
 
@@ -31,6 +33,7 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
     assert CompletedLessons(tmp_path / "progress").names == {short_lesson().progress_id}
 
 
+@pytest.mark.slow
 async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")

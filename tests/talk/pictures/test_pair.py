@@ -43,6 +43,7 @@ def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> 
     assert_golden(f"pair-{name}-{width}x{height}", frame)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     said = played("two-masters")[1]

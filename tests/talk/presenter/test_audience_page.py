@@ -100,6 +100,7 @@ async def test_page_is_served_with_a_strict_content_security_policy() -> None:
         assert page_server.address in page_server.announcement
 
 
+@pytest.mark.slow
 async def test_number_of_viewers_is_limited() -> None:
     async with (
         shown() as (page_server, _),
@@ -123,6 +124,7 @@ async def test_viewers_are_disconnected_when_the_stage_stops() -> None:
         await entered.__aexit__(None, None, None)
 
 
+@pytest.mark.slow
 async def test_port_in_use_raises_a_serve_error() -> None:
     async with shown() as (page_server, _):
         port = int(page_server.address.rsplit(":", 1)[1].removesuffix("/"))

@@ -105,6 +105,7 @@ async def test_page_is_usable_on_a_phone(tmp_path: Path) -> None:
         assert page.errors == []
 
 
+@pytest.mark.slow
 async def test_page_reports_a_lost_connection_and_keeps_its_content(tmp_path: Path) -> None:
     async with chromium(tmp_path) as browser:
         async with served() as (notes, _):

@@ -6,12 +6,15 @@ import asyncio
 import signal
 import sys
 
+import pytest
+
 from cluster.experiments.pairs.model import run_experiment
 from talk.stage.pair_worker import PairWorkers
 
 ENDLESS = "from cluster.sim.workers import limit_cpu_time; limit_cpu_time(1)\nwhile True: pass"
 
 
+@pytest.mark.slow
 async def test_worker_is_killed_at_its_cpu_limit() -> None:
     process = await asyncio.create_subprocess_exec(sys.executable, "-c", ENDLESS)
     assert await process.wait() == -signal.SIGXCPU

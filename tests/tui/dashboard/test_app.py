@@ -206,6 +206,7 @@ async def test_read_only_dashboard_offers_no_faults() -> None:
         assert help_text(BY_ACTION["kill"], app.displayed_scene(), "ring") not in shown(app)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_the_help_lists_every_key_that_is_bound() -> None:
     app = dashboard(hands=FakeHands(), options=DashboardOptions(screen="home"))

@@ -5,6 +5,8 @@ from __future__ import annotations
 import gc
 import weakref
 
+import pytest
+
 from tui.dashboard.heap import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
 
 
@@ -15,6 +17,7 @@ class Knot:
         self.itself = self
 
 
+@pytest.mark.slow
 def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None:
     before = gc.get_threshold()
     gc.set_threshold(10_000_000, 1_000, 1_000)

@@ -33,6 +33,7 @@ def is_seen_as(view: ClusterView, state: MemberState) -> bool:
     return view.nodes[NodeId("n1")].opinions[NodeId("n4")].state is state
 
 
+@pytest.mark.slow
 def test_end_of_a_stage_is_painted_promptly(steps: list[Step]) -> None:
     ending = [step for step in steps if finished_stages(step[0]) != finished_stages(step[1])]
     assert len(ending) >= 4

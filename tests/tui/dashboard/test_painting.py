@@ -6,6 +6,8 @@ import subprocess
 import sys
 from typing import get_args
 
+import pytest
+
 from tui.names import ScreenName
 from tui.screens.registry import PAINTERS
 
@@ -27,6 +29,7 @@ def test_every_screen_has_a_painter() -> None:
     assert set(PAINTERS) == set(get_args(ScreenName))
 
 
+@pytest.mark.slow
 def test_every_painter_is_preloaded() -> None:
     """The check needs a new process, because this process has imported all painters."""
     done = subprocess.run(

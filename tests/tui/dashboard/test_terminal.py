@@ -216,6 +216,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 def test_sigterm_stops_the_process_after_its_terminal_has_closed() -> None:
     controller, terminal = os.openpty()
     command = [sys.executable, "-c", WAIT_FOR_SIGTERM]

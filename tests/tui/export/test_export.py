@@ -41,6 +41,7 @@ def readme_animation() -> str:
         return render_animated_svg(list(frames(recording, options))[::2], options.palette)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_the_readme_shows_the_current_overview() -> None:
     # Compared outside the assertion, because pytest is very slow to diff texts of this size.
@@ -188,6 +189,7 @@ def test_an_export_that_reaches_the_frame_limit_is_reported_as_partial(
     assert len(notes[-1]) <= 78
 
 
+@pytest.mark.slow
 @NEEDS_CHROMIUM
 @pytest.mark.wording
 async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: Path) -> None:
@@ -238,6 +240,7 @@ def test_animation_starts_before_the_first_mark(
     assert "home, 3 s" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:

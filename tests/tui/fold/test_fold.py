@@ -126,6 +126,7 @@ def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
     assert view == fold(start, facts)
 
 
+@pytest.mark.slow
 @settings(max_examples=12, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 80))
 def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> None:

@@ -76,6 +76,7 @@ async def test_simulation_supports_faults_pause_step_and_rewind() -> None:
         assert not app.feed.view.incidents, "and nobody will be"
 
 
+@pytest.mark.slow
 async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
     async with watching(Setup(5, 4), 20.0) as (pilot, source):
         app = pilot.app

@@ -50,6 +50,7 @@ async def page(
             end.close()
 
 
+@pytest.mark.slow
 async def test_page_loads_and_allows_no_external_resources() -> None:
     async with page() as (pages, _), ClientSession() as session:
         async with session.get(pages.looks) as answer:
@@ -77,6 +78,7 @@ async def test_websocket_from_another_origin_is_rejected(origin: str | None) -> 
         assert refused.value.status == 403
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
 async def test_dns_rebinding_host_is_rejected(host: str) -> None:
     async with page(host) as (pages, _), ClientSession() as session:
@@ -89,6 +91,7 @@ async def test_dns_rebinding_host_is_rejected(host: str) -> None:
         assert refused.value.status == 403
 
 
+@pytest.mark.slow
 async def test_printed_ipv6_address_serves_the_page() -> None:
     with socket.socket(socket.AF_INET6) as tried:
         try:
@@ -104,6 +107,7 @@ async def test_printed_ipv6_address_serves_the_page() -> None:
         await shown.stop()
 
 
+@pytest.mark.slow
 async def test_wrong_token_is_rejected() -> None:
     async with page(token="right") as (pages, _), ClientSession() as session:
         for wrong in ("righ", "rightt", "RIGHT", "ä", "%00"):
@@ -183,6 +187,7 @@ async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
             await acting.until_alive(3)
 
 
+@pytest.mark.slow
 async def test_viewers_are_disconnected_when_the_dashboard_exits() -> None:
     async with ClientSession() as session:
         async with served(*WORLD) as pages:

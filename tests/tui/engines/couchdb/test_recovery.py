@@ -27,6 +27,7 @@ async def assert_not_done(inspector: Inspector, node: NodeId) -> None:
         assert LEAVE_MAINTENANCE not in next_step(seen)
 
 
+@pytest.mark.slow
 async def test_replacement_is_advised_one_step_at_a_time(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

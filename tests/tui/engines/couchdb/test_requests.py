@@ -38,6 +38,7 @@ async def test_only_allowed_get_requests_reach_the_nodes(
     assert all(request.startswith("GET ") and "/_config" not in request for request in sent)
 
 
+@pytest.mark.slow
 async def test_ten_thousand_databases_are_judged_with_few_requests(cluster: FakeCluster) -> None:
     ranges = {"00000000-7fffffff": [C1, C2, C3], "80000000-ffffffff": [C1, C2, C4]}
     template = shard_map("", ranges)

@@ -35,6 +35,7 @@ def cookie_file(tmp_path: Path) -> str:
     return str(file)
 
 
+@pytest.mark.slow
 async def test_cookie_is_read_from_a_file_or_stdin(cookie_file: str) -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
@@ -52,6 +53,7 @@ async def test_address_without_a_scheme_suggests_the_full_address() -> None:
     assert f"erlang://{NAME},n2@127.0.0.1" in wrong
 
 
+@pytest.mark.slow
 async def test_recording_contains_neither_the_cookie_nor_its_path(
     cookie_file: str, tmp_path: Path
 ) -> None:
@@ -95,6 +97,7 @@ async def test_usage_error_prints_one_line(words: tuple[str, ...], sentence: str
     assert wrong.count("\n") == 1
 
 
+@pytest.mark.slow
 async def test_malformed_names_and_numbers_crash_no_command(cookie_file: str) -> None:
     wild = (
         "\x1b[2Jz@127.0.0.1",
@@ -130,6 +133,7 @@ async def test_malformed_names_and_numbers_crash_no_command(cookie_file: str) ->
             assert out.replace("\n", "").isprintable()
 
 
+@pytest.mark.slow
 async def test_invalid_host_name_prints_one_error_line(cookie_file: str) -> None:
     for host in ("a..b", "a" * 80, "."):
         code, out, wrong = await run("status", f"erlang://x@{host}", "--cookie", cookie_file)
@@ -138,6 +142,7 @@ async def test_invalid_host_name_prints_one_error_line(cookie_file: str) -> None
         assert wrong.count("\n") == 1
 
 
+@pytest.mark.slow
 async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
     pipe, other = tmp_path / "pipe", tmp_path / "other"
     os.mkfifo(pipe)

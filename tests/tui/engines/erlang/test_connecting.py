@@ -96,6 +96,7 @@ async def test_node_that_is_listed_under_two_hosts_is_counted_once():
     assert (list(poll.rows), poll.silent, poll.findings) == ([NAME], {}, ())
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @needs_erlang
 async def test_nodes_without_epmd_are_discovered_and_their_exit_is_detected(tmp_path):
@@ -132,6 +133,7 @@ async def test_node_with_an_ipv6_name_is_read(tmp_path):
             await until(adapter, lambda poll: list(poll.rows) == ["a@::1"])
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @needs_erlang
 async def test_several_adapters_connect_at_once_with_names_from_the_pool(tmp_path):

@@ -108,6 +108,7 @@ class Watch:
         return found[-1] if found else None
 
 
+@pytest.mark.slow
 async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
@@ -171,6 +172,7 @@ async def test_down_node_is_distinguished_from_restarted_isolated_node(
             two = await some.node(N2)
 
 
+@pytest.mark.slow
 async def test_closed_remote_shell_raises_no_alarm(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
@@ -234,6 +236,7 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             await watch.source.close()
 
 
+@pytest.mark.slow
 async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         nodes = await three(some)
@@ -276,6 +279,7 @@ end)
 """
 
 
+@pytest.mark.slow
 async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         node = await some.node(N1)
@@ -305,6 +309,7 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
             )
 
 
+@pytest.mark.slow
 async def test_short_names_work_and_a_different_cookie_is_an_auth_failure(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         short, other = await asyncio.gather(
@@ -353,6 +358,7 @@ async def test_paused_node_times_out_while_its_peers_are_still_polled(tmp_path: 
             await watch.source.close()
 
 
+@pytest.mark.slow
 async def test_node_details_include_cluster_wide_state(tmp_path: Path) -> None:
     async with beams(tmp_path) as some:
         one, two = await asyncio.gather(some.node(N1), some.node(N2))

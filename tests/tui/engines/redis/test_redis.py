@@ -51,6 +51,7 @@ def six(servers: Servers) -> Servers:
 # --- a cluster -----------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 @real
 @needs_redis
 async def test_killed_master_fails_over_and_returns_as_a_replica(

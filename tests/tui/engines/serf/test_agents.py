@@ -84,6 +84,7 @@ async def test_recording_stops_with_an_error_when_its_file_is_replaced(tmp_path:
     assert kept.read_bytes() == b"somebody else's"
 
 
+@pytest.mark.slow
 async def test_five_thousand_members_are_read_without_a_timeout() -> None:
     members = tuple(f"n{number}" for number in range(1, 5_001))
     async with Agent("n1", *members).up() as address:

@@ -67,6 +67,7 @@ def test_invalid_address_reports_the_expected_format(address: str) -> None:
         open_adapter(address, lambda _word: None)
 
 
+@pytest.mark.slow
 @pytest.mark.real
 @pytest.mark.skipif(SERF is None, reason="Debian's serf is not installed")
 async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: Path) -> None:

@@ -231,6 +231,7 @@ def test_every_forecast_is_shown(size: tuple[int, int]) -> None:
         assert all(any(variant in shown for variant in each.variants) for each in due)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_a_split_never_counts_as_agreement() -> None:
     splits = 0

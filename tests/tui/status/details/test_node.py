@@ -68,6 +68,7 @@ def test_node_screen_matches_golden_file(moment: str, width: int, height: int) -
     assert_golden_body(f"node-{moment}-{width}x{height}", paint(of(at, name), width, height))
 
 
+@pytest.mark.slow
 @given(
     st.integers(1, 220),
     st.integers(1, 70),
@@ -185,6 +186,7 @@ def test_flaps_faults_transfers_and_differences_are_shown() -> None:
     assert "3 of 38 differ from n2" in shown
 
 
+@pytest.mark.slow
 def test_room_count_is_shown() -> None:
     landlord = settled(40)
     view = fold(ClusterView(), landlord.sorted())

@@ -127,6 +127,7 @@ def test_cluster_without_rooms_has_no_room_findings() -> None:
     )
 
 
+@pytest.mark.slow
 def test_stopped_or_paused_node_runs_no_duplicate_room() -> None:
     view = two_of_one_name()
     for state in ("gone", "paused"):

@@ -159,6 +159,7 @@ def test_isolated_node_takes_the_state_that_other_nodes_report() -> None:
     assert [s.word for s in node_states(lonely, at).values()] == ["dead", "dead"] + ["alive"] * 3
 
 
+@pytest.mark.slow
 def test_late_news_of_a_return_is_not_a_split() -> None:
     for delay in range(0, 600, 75):
         at = STARTED + delay * MS

@@ -281,6 +281,7 @@ def test_the_trace_keeps_the_last_facts_in_order_and_is_bounded(batches: list[in
         assert kept == given_
 
 
+@pytest.mark.slow
 def test_packed_facts_are_small() -> None:
     trace = Trace()
     for start in range(0, 20_000, 256):

@@ -106,6 +106,7 @@ def test_second_death_opens_an_incident_from_the_suspicion() -> None:
     assert not returned(said(teller.sorted()))
 
 
+@pytest.mark.slow
 def test_restart_that_the_node_forgot_is_not_an_interrupted_recovery() -> None:
     """Nodes keep incidents in memory, so only its peers remember n4's earlier restart."""
     teller = back_with_hints()

@@ -21,6 +21,7 @@ from tui.view.format import StatusLine, duration
 from tui.view.model import ClusterView
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
     """Up to three nodes have a fault at once, and each node has at most one."""

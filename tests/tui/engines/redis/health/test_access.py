@@ -14,6 +14,7 @@ async def test_master_that_announces_a_closed_port_is_unreachable_for_clients(va
     assert seen.finding.next_step
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("variant", access.busy_master.variants)
 async def test_busy_master_is_reported_at_once_and_while_it_lasts(variant: str) -> None:
     for seen in await access.busy_master.run(variant):

@@ -133,6 +133,7 @@ async def test_second_restart_keeps_the_original_key_count() -> None:
     )
 
 
+@pytest.mark.slow
 async def test_loss_is_still_reported_after_new_writes() -> None:
     (await losses.new_writes_after_loss.last()).expect(
         "data-lost/lost-in-restart", "r7803", "5,000"
