@@ -149,13 +149,11 @@ class NodeRequests:
         """
         await self._post_json("/command", {"command": "forget", "nodes": nodes})
 
-    async def transfer(self, partition: int, action: str) -> None:
-        """Cancel or resume the transfer of one partition to this node. `action` is "cancel" or
+    async def transfer(self, partition: int, do: str) -> None:
+        """Cancel or resume the transfer of one partition to this node. `do` is "cancel" or
         "resume".
         """
-        await self._post_json(
-            "/command", {"command": "transfer", "partition": partition, "do": action}
-        )
+        await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
     async def fault(self, kind: str, **fields: object) -> tuple[str, ...]:
         """Inject or heal a fault in the node's transport, and return the active faults."""

@@ -188,9 +188,9 @@ class ActorRoom(PlainScoresRoom):
 
     def serve(self) -> tuple[Task, ...]:
         """Return the task that processes the actor's mailbox."""
-        return (self.process_mailbox(),)
+        return (self.heart(),)
 
-    def process_mailbox(self) -> Task:
+    def heart(self) -> Task:
         """Process the mailbox forever, one message at a time."""
         while True:
             yield self.has_mail
@@ -257,11 +257,11 @@ class Channel(Generic[T]):
 
     def recv(self) -> Generator[Ready, None, T]:
         """Block until a sender is waiting, and return the first sender's value."""
-        yield self.has_waiting_sender
+        yield self.offered
         self.passed += 1
         return self.offers.popleft()
 
-    def has_waiting_sender(self) -> bool:
+    def offered(self) -> bool:
         """Return whether any sender is waiting."""
         return bool(self.offers)
 
@@ -281,13 +281,13 @@ class ChannelRoom(PlainScoresRoom):
 
     def serve(self) -> tuple[Task, ...]:
         """Return the task that receives from the room's channels."""
-        return (self.process_channels(),)
+        return (self.heart(),)
 
-    def process_channels(self) -> Task:
+    def heart(self) -> Task:
         """Receive and process messages from both channels forever, one at a time."""
         while True:
-            yield self.has_waiting_sender
-            if self.given.has_waiting_sender():
+            yield self.offered
+            if self.given.offered():
                 one = yield from self.given.recv()
                 self.scores[one.team] += one.points
                 yield yield_now
@@ -296,9 +296,9 @@ class ChannelRoom(PlainScoresRoom):
                 back = yield from self.asked.recv()
                 yield from back.send(self.board)
 
-    def has_waiting_sender(self) -> bool:
+    def offered(self) -> bool:
         """Return whether a sender is waiting on either channel."""
-        return self.given.has_waiting_sender() or self.asked.has_waiting_sender()
+        return self.given.offered() or self.asked.offered()
 
     def answer(self, answer: Answer) -> Task:
         """Return a task that sends an answer and blocks until the room receives it."""
@@ -389,7 +389,7 @@ class TransactionRoom(RoomVariant):
                 return
             self.retries += 1
 
-    def add_points_atomically(self, team: int, points: int) -> Task:
+    def heart(self, team: int, points: int) -> Task:
         """Add points to a team's score and to the total in one transaction."""
 
         def add(t: Transaction) -> Task:
@@ -401,7 +401,7 @@ class TransactionRoom(RoomVariant):
 
     def answer(self, answer: Answer) -> Task:
         """Return a task that adds an answer to the scores in a transaction."""
-        return self.add_points_atomically(answer.team, answer.points)
+        return self.heart(answer.team, answer.points)
 
     def read_scores(self) -> Task:
         """Read all scores in one transaction, and append the result to `reads`."""

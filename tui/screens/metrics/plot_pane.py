@@ -114,16 +114,16 @@ def plot_row_for_fraction(fraction: float, rows: int) -> int:
 def curve_texts(
     width: int,
     height: int,
-    y_max: float,
+    top: float,
     curves: tuple[Values, ...],
     kind: PlotKind,
     glyphs: GlyphSet,
 ) -> tuple[CurveSegment, ...]:
-    """Render curves with values from 0 to `y_max` in an area of `width` by `height` cells.
+    """Render curves with values from 0 to `top` in an area of `width` by `height` cells.
 
     Later curves are drawn over earlier ones, and values outside the range are clamped.
     """
-    if width < 2 or height < 2 or y_max <= 0:
+    if width < 2 or height < 2 or top <= 0:
         return ()
     library = cast("_Plotext", import_module("plotext"))
     figure = library.figure
@@ -134,14 +134,14 @@ def curve_texts(
     figure.plot_size(width, height)
     figure.axes(False)
     figure.ruler(0, 0).ticks([]).lim(0, max(map(len, curves), default=2) - 1 or 1)
-    figure.ruler(1, 0).ticks([]).lim(0, y_max)
+    figure.ruler(1, 0).ticks([]).lim(0, top)
     for number, values in enumerate(curves):
         symbol = _MARKERS[glyphs][number % 8]
         marker = library.marker(symbol, library.pixel(number + 1))
         for run in _split_at_gaps(values):
             points = _simplify_flat_segments(run) if kind == "line" else run
             xs = [float(column) for column, _ in points]
-            ys = [min(max(value, 0.0), y_max) for _, value in points]
+            ys = [min(max(value, 0.0), top) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
             figure.draw(signal.lines() if kind == "line" else signal.fillx())
     text = str(figure.build())

@@ -151,12 +151,12 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     return f"{joined(same_side)} {verb} on the same side"
 
 
-def whole_parts(text: str, width: int) -> str:
+def whole_parts(text: str, room: int) -> str:
     """Drop comma-separated parts from the end until the text fits. The first part always stays."""
     ends = [end.start() for end in _PART_END.finditer(text)]
-    if text_width(text) > width and ends:
-        text = text[: max((end for end in ends if end <= width), default=ends[0])]
-    return fit(text, width)
+    if text_width(text) > room and ends:
+        text = text[: max((end for end in ends if end <= room), default=ends[0])]
+    return fit(text, room)
 
 
 def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:

@@ -170,10 +170,12 @@ def suggested_calls(shell):
         shell.format_start_applications(["sasl"]): "{ok,[sasl]}",
         shell.format_start_applications(["mnesia", "sasl"]): "[{ok,[mnesia]},{ok,[]}]",
         shell.call("mnesia", "start"): "ok",
-        shell.call("mnesia", "dump_tables", shell.atoms([])): "{atomic,ok}",
+        shell.call("mnesia", "dump_tables", shell.format_atom_list([])): "{atomic,ok}",
         shell.connect_node("a-1@::1"): "ignored",
         shell.call("erlang", "tuple_size", shell.format_stack_trace_call("<0.0.0>")): "2",
-        shell.atoms(["end", "My-app", "it's", '#{"}']): "['end','My-app','it\\'s','#{\"}']",
+        shell.format_atom_list(
+            ["end", "My-app", "it's", '#{"}']
+        ): "['end','My-app','it\\'s','#{\"}']",
     }
 
 
