@@ -286,8 +286,10 @@ run_tests() {
     set_up test
     cd "$here"
     slow="not slow"
+    workers=4 # Many quick tests wait for a timer, so four workers are needed to keep two cores busy.
     if [ "${1:-}" = --slow ]; then
         slow="slow or not slow"
+        workers=3 # The slow tests start servers, which need CPU time too.
         shift
     fi
     bin=$venv/bin
@@ -297,7 +299,7 @@ run_tests() {
     # The shebang line of lint-imports is an absolute path, which breaks if the checkout is moved.
     step "layers (import-linter)" "$python" "$bin/lint-imports" --no-cache
     printf '==> tests (pytest)\n'
-    "$python" -m pytest -n 3 --dist loadgroup -m "$slow" "$@" ||
+    "$python" -m pytest -n "$workers" --dist loadgroup -m "$slow" "$@" ||
         fail "tests failed; see above."
 }
 

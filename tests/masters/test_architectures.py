@@ -175,6 +175,7 @@ def test_bounded_queue_rejects_the_overflow_and_serves_the_rest() -> None:
     assert sum(isinstance(a, WriteResponse) and a.outcome == "ok" for a in answers) == 9
 
 
+@pytest.mark.slow
 def test_unbounded_queue_executes_requests_that_have_timed_out() -> None:
     them = Mastered("primary", queue_max=0)
     answers: list[Response | None] = []

@@ -303,6 +303,7 @@ def test_only_the_majority_side_removes_dead_members_from_the_ring() -> None:
     assert world.node("n4").placement.ring.digest == ring
 
 
+@pytest.mark.slow
 def test_a_partition_of_any_length_heals() -> None:
     world = World(3)
     world.until(world.agreed, 5)

@@ -169,6 +169,7 @@ def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str
     return status, ready, log.read_text().splitlines()
 
 
+@pytest.mark.slow
 @pytest.mark.real
 def test_guarded_node_exits_when_stdin_closes(
     guarded_run: tuple[int, dict[str, Any], list[str]],

@@ -156,6 +156,7 @@ def test_leave_times_out_and_reports_what_it_waited_for() -> None:
     assert any(p.row.waiting_on for p in world.told(DrainProgressed, by="n3"))
 
 
+@pytest.mark.slow
 def test_drained_node_coordinates_requests_without_owning_partitions(world: World) -> None:
     assert world.call("n3", DrainCommand(on=True)) is None
     world.until(lambda: drain_outcomes(world, "n3") == ["drained"], 5, "n3 to be drained")

@@ -29,6 +29,7 @@ from tests.world import World
 EVERY_WAY: list[Way] = ["unbounded", "shed", "demand"]
 
 
+@pytest.mark.slow
 def test_unbounded_queue_grows_by_the_excess_arrival_rate() -> None:
     world = world_of(3)
     declare(world, three("unbounded"))
@@ -41,6 +42,7 @@ def test_unbounded_queue_grows_by_the_excess_arrival_rate() -> None:
     assert stage(world, 0).refused == stage(world, 1).refused == 0
 
 
+@pytest.mark.slow
 def test_shedding_bounds_the_queue_and_rejects_the_excess() -> None:
     world = world_of(3)
     declare(world, three("shed", queue=100))
@@ -131,6 +133,7 @@ def test_a_paused_stage_does_no_work_meanwhile() -> None:
     assert stage(world, 2).left - before < 200 * 1.2 + 20
 
 
+@pytest.mark.slow
 def test_a_flood_of_one_pipeline_starves_another_on_the_same_worker() -> None:
     world = world_of(3)
     declare(world, three("unbounded", name="flood", worker="grader"))
@@ -139,6 +142,7 @@ def test_a_flood_of_one_pipeline_starves_another_on_the_same_worker() -> None:
     assert rows(world, 2, "calm")[-1].p99_us > 5 * SECOND
 
 
+@pytest.mark.slow
 def test_a_rate_limit_keeps_a_flood_from_starving_another_pipeline() -> None:
     world = world_of(3)
     declare(world, three("unbounded", name="flood", worker="grader", limit=100))
@@ -193,6 +197,7 @@ def test_restarted_node_runs_a_stage_that_was_declared_while_it_was_down() -> No
     assert stage(world, 2).left > 200
 
 
+@pytest.mark.slow
 def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None:
     world = world_of(3)
     books = Books(world)
@@ -219,6 +224,7 @@ def closed(world: World) -> bool:
     return outlet is not None and outlet.closed
 
 
+@pytest.mark.slow
 def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     world = world_of(3)
     books = Books(world)

@@ -90,6 +90,7 @@ def test_the_fact_that_broke_a_claim_is_named() -> None:
     assert "MemberChanged" in said
 
 
+@pytest.mark.slow
 def test_junit_report_counts_tests_failures_and_errors(good: DeckReport, bad: DeckReport) -> None:
     root = Xml.fromstring(as_junit(good))
     assert (root.get("tests"), root.get("failures"), root.get("errors")) == ("6", "0", "0")

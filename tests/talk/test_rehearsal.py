@@ -101,6 +101,7 @@ async def test_replay_holds_the_same_claims(
             assert judgement.measured.value == first.value, judgement.text
 
 
+@pytest.mark.slow
 def test_rehearsal_records_the_time_and_actions_of_each_slide(
     made: tuple[Path, DeckReport],
 ) -> None:

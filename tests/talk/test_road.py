@@ -106,6 +106,7 @@ def test_closing_audit_reads_the_cluster_in_which_every_node_was_killed() -> Non
     assert [slide.title for slide in road().slides[kills + 1 : audit + 1] if slide.need] == []
 
 
+@pytest.mark.slow
 def test_deck_has_no_lint_warnings_except_for_the_fallback() -> None:
     warnings = [str(c) for c in lint_warnings(road()) if c.kind != "fallback"]
     assert warnings == []

@@ -137,6 +137,7 @@ def test_nodes_reconnect_after_a_break_at_every_step_of_their_handshake(
     assert escaped_exceptions(loop, scenario) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loop", LOOPS)
 def test_client_and_node_survive_a_break_at_every_step_of_a_call(
     loop: str, keyring: Keyring | None

@@ -34,6 +34,7 @@ def assert_card_fits(state: LessonState, pages_max: int) -> None:
     assert all(len(line_text(line)) <= 74 for block in code for line in block.lines)
 
 
+@pytest.mark.slow
 @EACH_LESSON
 async def test_lesson_passes_in_the_simulator_and_fits_80_columns(lesson: Lesson) -> None:
     state = await run_lesson(lesson, SimulatedLessonBackend(1))

@@ -23,6 +23,7 @@ def test_check_exits_with_1_only_if_a_claim_fails(tmp_path: Path) -> None:
     assert run_command(str(path), "--check") == 1
 
 
+@pytest.mark.slow
 def test_exported_page_links_only_to_itself(tmp_path: Path) -> None:
     (tmp_path / "short.md").write_text(TEXT)
     assert run_command(str(tmp_path), "--export", str(tmp_path / "page.html")) == 0

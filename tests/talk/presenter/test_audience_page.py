@@ -20,6 +20,7 @@ async def watched(page_server: AudiencePage, *, by_anybody: bool) -> None:
             await asyncio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_all_viewers_see_the_current_frame() -> None:
     async with (
         shown() as (page_server, easel),
@@ -43,6 +44,7 @@ async def test_all_viewers_see_the_current_frame() -> None:
         assert len(late.rows) == easel.frame.height
 
 
+@pytest.mark.slow
 async def test_updates_pause_without_viewers_and_resume_on_reconnect() -> None:
     async with shown() as (page_server, easel), ClientSession() as session:
         assert not page_server.has_viewers
@@ -80,6 +82,7 @@ async def test_foreign_origin_is_rejected(origin: str | None) -> None:
         assert refused.value.status == 403
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("host", ["127.0.0.1", "0.0.0.0"])
 async def test_dns_rebinding_is_rejected(host: str) -> None:
     async with shown(host) as (page_server, _), ClientSession() as session:
@@ -90,6 +93,7 @@ async def test_dns_rebinding_is_rejected(host: str) -> None:
                 assert answer.status == 403
 
 
+@pytest.mark.slow
 async def test_page_is_served_with_a_strict_content_security_policy() -> None:
     async with shown() as (page_server, _), ClientSession() as session:
         async with session.get(local(page_server)) as answer:
@@ -114,6 +118,7 @@ async def test_number_of_viewers_is_limited() -> None:
         assert refused.value.status == 503
 
 
+@pytest.mark.slow
 async def test_viewers_are_disconnected_when_the_stage_stops() -> None:
     async with ClientSession() as session:
         async with shown() as (page_server, _):

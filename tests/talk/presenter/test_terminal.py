@@ -158,6 +158,7 @@ async def test_terminal_view_exits_with_an_error_for_another_server() -> None:
         assert "HTTP 404" in line.refused
 
 
+@pytest.mark.slow
 async def test_terminal_view_exits_with_an_error_for_a_wrong_token() -> None:
     async with served() as (notes, _):
         app = PresenterApp(

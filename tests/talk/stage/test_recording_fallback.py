@@ -87,6 +87,7 @@ async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     await told.stop()
 
 
+@pytest.mark.slow
 async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path) -> None:
     told = await on(path, Lame(1))
     await play(told, 6 * SECOND)

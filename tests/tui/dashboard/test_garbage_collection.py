@@ -38,6 +38,7 @@ def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None
         gc.set_threshold(*before)
 
 
+@pytest.mark.slow
 def test_collection_is_skipped_when_there_is_little_garbage() -> None:
     gc.collect()
     knot = weakref.ref(Knot())

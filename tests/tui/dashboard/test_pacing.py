@@ -40,6 +40,7 @@ def test_end_of_a_stage_is_painted_promptly(steps: list[Step]) -> None:
     assert not any(only_metrics_changed(*step) for step in ending)
 
 
+@pytest.mark.slow
 def test_countdown_of_a_suspicion_is_painted_promptly(steps: list[Step]) -> None:
     view = next(v for _, v in steps if v.incidents and v.incidents[0].stage("suspected").open)
     assert not only_metrics_changed(view, view)

@@ -87,6 +87,7 @@ async def test_click_on_the_timeline_seeks_and_click_on_live_returns() -> None:
         await see_text(pilot, "● LIVE")
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))

@@ -137,6 +137,7 @@ def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
         terminal.socket.unlink(missing_ok=True)
 
 
+@pytest.mark.slow
 @pytest.mark.wording
 def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminals: Callable[..., Terminal],

@@ -78,6 +78,7 @@ def test_cursor_follows_wide_text() -> None:
     assert frame.lines()[0].endswith("日本")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", SIZES)
 def test_wide_key_leaves_the_borders_in_place(size: tuple[int, int]) -> None:
     def right_edges(key: str) -> list[list[str]]:

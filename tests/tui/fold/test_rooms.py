@@ -209,6 +209,7 @@ def test_move_of_an_unknown_room_creates_no_room() -> None:
 # --- a node dies --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -> None:
     before = len(
         [r for r in view_at(CALM, fallen).rooms.by_name.values() if r.instances[0].node == N4]
@@ -228,6 +229,7 @@ def test_the_rooms_of_a_dead_node_are_counted_from_the_kill_until_they_serve() -
     assert view.rooms.irregular == {}
 
 
+@pytest.mark.slow
 def test_recovery_of_two_hundred_rooms_is_one_event() -> None:
     view = view_at(HOME_AGAIN, thousand)
     (recovery,) = view.rooms.recoveries
@@ -255,6 +257,7 @@ def test_rooms_restarted_on_a_returning_node_count_as_recovered() -> None:
     assert view.rooms.recoveries[0].basis == "gone"
 
 
+@pytest.mark.slow
 def test_recovery_of_a_partitioned_node_ends_after_the_heal() -> None:
     split = view_at(TWINS, twins)
     assert {r.basis for r in split.rooms.recoveries} == {"believed dead"}
@@ -270,6 +273,7 @@ def test_each_room_runs_once_after_a_heal_and_both_outcomes_are_logged() -> None
     assert {"won", "lost"} <= {kind for _, kind in healed.rooms.bursts}
 
 
+@pytest.mark.slow
 def test_snapshot_lists_all_rooms_of_its_node() -> None:
     teller = settled(40)
     teller.snapshot_with_rooms(N1, KILLED)
@@ -282,6 +286,7 @@ def test_snapshot_lists_all_rooms_of_its_node() -> None:
     )
 
 
+@pytest.mark.slow
 def test_snapshot_removes_rooms_that_its_node_no_longer_runs() -> None:
     teller = settled(12)
     gone = teller.held_by(N1)[0]
@@ -298,6 +303,7 @@ def test_snapshot_removes_rooms_that_its_node_no_longer_runs() -> None:
 # --- a supervisor reaches its restart limit -----------------------------------------------------
 
 
+@pytest.mark.slow
 def test_repeated_crashes_and_their_escalation_are_one_event_each() -> None:
     view = view_at(KILLED + 5 * SECOND, drained)
     lines = [line.text for line in view.events if line.node == N1]
@@ -368,6 +374,7 @@ def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
         recount(view)
 
 
+@pytest.mark.slow
 def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
     teller = Landlord(2)
     teller.start(N1, START)

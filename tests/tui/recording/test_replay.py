@@ -133,6 +133,7 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
         await see_text(pilot, "LIVE")
 
 
+@pytest.mark.slow
 async def test_stepping_shows_the_fact_and_marks_its_line() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:

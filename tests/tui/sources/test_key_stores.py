@@ -68,6 +68,7 @@ def test_simulated_write_without_a_response_is_unknown_only_if_it_was_sent() -> 
     assert outcomes == ["unknown", "failed"]
 
 
+@pytest.mark.slow
 @pytest.mark.real
 async def test_simulation_returns_the_second_value_and_shows_its_replicas() -> None:
     source, view = SimSource(Setup(1, 3, rooms=0, answers_per_s=0), speed=100), ClusterView()

@@ -15,6 +15,7 @@ FIRST_RANGE = "00000000-1fffffff"
 WHOLE_RING = "00000000-ffffffff"
 
 
+@pytest.mark.slow
 async def test_healthy_cluster_is_discovered_from_one_node(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

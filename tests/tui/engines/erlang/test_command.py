@@ -68,6 +68,7 @@ async def test_recording_contains_neither_the_cookie_nor_its_path(
     assert b"cookie" not in kept.read_bytes()
 
 
+@pytest.mark.slow
 async def test_wrong_cookie_error_omits_the_cookie() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake:
         address = f"erlang://{NAME}?epmd={fake.epmd}"
@@ -154,6 +155,7 @@ async def test_cookie_file_must_be_a_regular_ascii_file(tmp_path: Path) -> None:
         assert ("ASCII" in wrong) == (file == other)
 
 
+@pytest.mark.slow
 async def test_unresponsive_port_mapper_prints_one_error_line(cookie_file: str) -> None:
     async def mute(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while await reader.read(100):

@@ -263,6 +263,7 @@ async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> No
         assert not view.nodes[NodeId(f"r{gone}")].connected
 
 
+@pytest.mark.slow
 async def test_forgotten_node_is_no_longer_polled() -> None:
     async with Scripted() as leaver, Scripted() as stayer:
         old = f"{B} 127.0.0.1:{leaver.port}@1 slave {A} 0 1795389318793 1 connected\n"

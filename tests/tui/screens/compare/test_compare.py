@@ -230,6 +230,7 @@ async def test_worker_process_reports_a_comparison_row_by_row() -> None:
     assert all(each.measures.total.attempted_count > 0 for each in whole.rows)
 
 
+@pytest.mark.slow
 async def test_cancelling_leaves_no_child_process() -> None:
     said: list[str] = []
     one_is_there = asyncio.Event()

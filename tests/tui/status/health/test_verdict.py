@@ -72,6 +72,7 @@ def removed(teller: Teller, name: NodeId, at: int) -> None:
     teller.spread(at, claim, [(i, n, "") for i, n in enumerate(others)])
 
 
+@pytest.mark.slow
 def test_absent_node_is_named_and_the_verdict_is_not_good() -> None:
     n3 = NodeId("n3")
 

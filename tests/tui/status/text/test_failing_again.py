@@ -87,6 +87,7 @@ def test_wording_of_the_summary_of_a_return() -> None:
     )
 
 
+@pytest.mark.slow
 def test_second_death_opens_an_incident_from_the_suspicion() -> None:
     teller = back_with_hints()
     heard = len(booked(teller.sorted()).incidents)

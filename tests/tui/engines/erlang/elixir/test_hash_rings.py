@@ -94,6 +94,7 @@ def is_booting(poll):
 # --- leaving a ring --------------------------------------------------------------------------------
 
 
+@pytest.mark.slow
 async def test_ring_with_the_default_blacklist_never_adds_the_inspector(application):
     node = await application.node(A, new_ring(node_type="all", blacklist=DEFAULT_BLACKLIST))
     async with application.inspected(A) as adapter:
@@ -101,6 +102,7 @@ async def test_ring_with_the_default_blacklist_never_adds_the_inspector(applicat
     assert await node.evaluate(f"{RING}:additions(carts)") == "1"
 
 
+@pytest.mark.slow
 async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(application):
     a, b = await asyncio.gather(*(application.node(n, new_ring(node_type="all")) for n in (A, B)))
     assert await a.evaluate(f"net_kernel:connect_node('{B}')") == "true"
@@ -115,6 +117,7 @@ async def test_inspector_leaves_a_ring_that_adds_it_and_stays_away(application):
         assert [await node.evaluate(CONNECTIONS) for node in (a, b)] == ["[up]", "[]"]
 
 
+@pytest.mark.slow
 async def test_inspector_removes_only_its_own_name_from_rings_that_start_late(application):
     node = await application.node(A)
     libring = '{application, libring, [{vsn, "1.7.0"}]}'
@@ -263,6 +266,7 @@ async def test_node_that_joins_while_it_boots_is_not_contacted(application):
         await until(adapter, lambda poll: B in poll.rows)
 
 
+@pytest.mark.slow
 async def test_reading_through_a_peer_never_connects_two_nodes(application):
     a, b = await asyncio.gather(application.node(A), application.node(B))
     client = await application.client(A)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any, cast
 
+import pytest
+
 from tui.engines.erlang.dist.terms import Atom, Pid, Port, Term
 from tui.engines.erlang.readers.applications import PROCESSES_MAX, SupervisionTreeReader
 from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
@@ -108,6 +110,7 @@ async def test_a_tree_has_its_supervisors_and_workers_in_order() -> None:
     assert rows[-1] == (1, "Quiz.Router", "Quiz.Router", -1, 3_104)
 
 
+@pytest.mark.slow
 async def test_only_the_first_children_of_a_wide_supervisor_are_queried() -> None:
     node = Node()
     quiz, _ = await node.reader().read(VERSIONS, CHILDREN)
