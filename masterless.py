@@ -142,7 +142,7 @@ APART = (
 
 
 def _import_name(name: str) -> object:
-    """Import a name of the public API. `cluster.compat.shim` recognizes this function by name."""
+    """Import a name of the public API."""
     if name == "__version__":
         return _import_name("VERSION")
     if name == "MODULES":  # A name of an earlier release.

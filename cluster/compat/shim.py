@@ -59,9 +59,9 @@ def _is_current_code(caller: FrameType) -> bool:
     file = caller.f_code.co_filename
     if file == "<string>":
         return sys.orig_argv[-1].startswith(_WORKER_COMMAND)
-    if file == ROOT + "masterless.py":
-        return caller.f_code.co_name != "_import_name"  # which imports for other programs
-    return file.startswith(_IMPORTLIB) or (package in OWN_PACKAGES and file.startswith(ROOT))
+    if file.startswith(_IMPORTLIB) or file == ROOT + "masterless.py":
+        return True
+    return package in OWN_PACKAGES and file.startswith(ROOT)
 
 
 def _shared_name(name: str) -> property:

@@ -82,7 +82,7 @@ class LiveLessonBackend(LiveBackend):
         address = self._demo.http_addresses_by_node().get(name) if self._demo else None
         if address is None:
             return replace(operation, outcome="failed", detail=f"{name} is not running")
-        view = ClusterView(nodes={name: NodeView(name, http_address=address)})
+        view = ClusterView(nodes={name: NodeView(name, window=address)})
         return await HttpKeyStore().perform(operation, view)
 
     async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:

@@ -154,7 +154,7 @@ class LessonSession:
         if self.performance.director.prepare_error or now >= self._settle_by:
             return True
         all_report = len(live_observers(nodes, now)) == len(nodes) > 0
-        return all_report and not any(node.receiving for node in nodes.values())
+        return all_report and not any(node.filling for node in nodes.values())
 
     def _continue_rebuild(self) -> None:
         """Continue rebuilding the cluster by replaying the actions that the user has completed.

@@ -119,7 +119,7 @@ def partitions_in_transfer(evidence: Evidence, _args: Args) -> MeasuredValue:
     observers = live_observers(evidence.view.nodes, evidence.now)
     if not observers:
         return UNKNOWN
-    count = sum(evidence.view.nodes[name].receiving for name in observers)
+    count = sum(evidence.view.nodes[name].filling for name in observers)
     return MeasuredValue(float(count), len(observers), "nodes")
 
 
@@ -201,7 +201,7 @@ def _count_beliefs(evidence: Evidence, args: Args, *states: MemberState) -> Meas
     others = [other for other in observers if other != name]
     if not others:
         return UNKNOWN
-    beliefs = [evidence.view.nodes[other].opinions.get(name) for other in others]
+    beliefs = [evidence.view.nodes[other].beliefs.get(name) for other in others]
     count = sum(belief is not None and belief.state in states for belief in beliefs)
     return MeasuredValue(float(count), len(others), "others")
 
@@ -348,7 +348,7 @@ def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
     """
     terms = [
         (max(term.began, evidence.since.at), term.ended or evidence.now)
-        for term in evidence.view.masters.terms
+        for term in evidence.view.court.terms
         if (term.ended or evidence.now) > evidence.since.at
     ]
     if not terms:

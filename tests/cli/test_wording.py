@@ -100,7 +100,7 @@ def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
 
 def restart_wait() -> list[str]:
     view = view_at(QUIET)
-    nodes = {**view.nodes, N1: replace(view.nodes[N1], receiving=7)}
+    nodes = {**view.nodes, N1: replace(view.nodes[N1], filling=7)}
     return [restart_blocker(replace(view, nodes=nodes), QUIET)]
 
 
@@ -240,15 +240,15 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ["active faults on n2: cut from n1"],
     ),
     "status-http": (
-        lambda: status_with(QUIET, N2, http_failure=REFUSES),
+        lambda: status_with(QUIET, N2, window_fails=REFUSES),
         [f"n2 is not serving clients: its HTTP API {REFUSES}"],
     ),
     "status-hung": (
-        lambda: status_with(DEAD, N4, http_failure=HANGS),
+        lambda: status_with(DEAD, N4, window_fails=HANGS),
         ["n4 is paused or hung: run kill -CONT on its process"],
     ),
     "status-ended": (
-        lambda: status_with(DEAD, N4, http_failure=REFUSES),
+        lambda: status_with(DEAD, N4, window_fails=REFUSES),
         ["To bring n4 back, restart it with the same data directory"],
     ),
     "status-wait": (restart_wait, ["n1 is still copying 7 partitions."]),

@@ -8,10 +8,11 @@ from tests.tui.story import QUIET, view_at
 
 PROGRAM = """
 import masterless
+from msgspec.structs import replace
 from masterless import ClusterView, NodeView
 
 node = NodeView("n1", window="127.0.0.1:7500", filling=2, mute=True)
-assert node == NodeView("n1", http_address="127.0.0.1:7500", receiving=2, unresponsive=True)
+assert replace(node, filling=3).filling == 3 and type(view) is ClusterView
 assert (node.window, node.filling, node.mute) == ("127.0.0.1:7500", 2, True)
 built = ClusterView(nodes={"n1": node}, troubles=(), court=view.court, casebook=view.casebook)
 assert isinstance(built, ClusterView) and isinstance(view, masterless.ClusterView)

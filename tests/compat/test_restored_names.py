@@ -286,7 +286,7 @@ def test_facts_are_folded_and_described_by_the_old_functions() -> None:
     assert old("tui.folding.row:reigning")(NodeView("n1"), began).rule.term == 4
     assert old("tui.judge.court.reigns:of_reigns")(began, "n1") == describe_fact(fact(began))
     assert old("tui.judge.phrases:of_itself")(lost) == describe_fact(fact(lost))
-    court = old("tui.folding.court:attend")(ClusterView().masters, fact(began), {})
+    court = old("tui.folding.court:attend")(ClusterView().court, fact(began), {})
     assert [reign.term for reign in court.reigns] == [4]
     draft = old("tui.folding.draft:Draft")(ClusterView())
     draft.miss(fact(lost), lost)

@@ -50,8 +50,7 @@ def _section(target: Any) -> Iterator[str]:
         yield _doc(node)
         return
     bases = [c for c in target.__mro__ if c.__module__.startswith(("cluster.", "tui."))]
-    # The substitute that accepts the old keywords of a class has the same name as that class.
-    nodes = {each.__name__: source.definition(each) for each in reversed(bases)}.values()
+    nodes = [source.definition(each) for each in reversed(bases)]
     methods = {method.name: method for each in nodes for method in source.methods(each)}
     yield _doc(node)
     if "__init__" in methods and _is_constructed_by_users(target):

@@ -61,13 +61,11 @@ async def test_failover_and_majority_replace_a_dead_master() -> None:
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:
     """Return the master of each surviving node, or the killed node if it knows none."""
-    rules = {
-        name: node.followed_master.master for name, node in show.view.nodes.items() if name != gone
-    }
+    rules = {name: node.rule.master for name, node in show.view.nodes.items() if name != gone}
     return {name: master or gone for name, master in rules.items()}
 
 
 def masters(show: Stage) -> dict[NodeId, NodeId]:
     """Return the master of each node that knows one."""
-    rules = {name: node.followed_master.master for name, node in show.view.nodes.items()}
+    rules = {name: node.rule.master for name, node in show.view.nodes.items()}
     return {name: master for name, master in rules.items() if master}

@@ -98,5 +98,5 @@ async def test_added_node_receives_its_partitions_without_data_loss() -> None:
 
 def _each_side_sees_the_other_dead(on: Stage) -> bool:
     small, large = on.view.nodes[NodeId("n1")], on.view.nodes[NodeId("n5")]
-    across = (small.opinions.get(NodeId("n5")), large.opinions.get(NodeId("n1")))
+    across = (small.beliefs.get(NodeId("n5")), large.beliefs.get(NodeId("n1")))
     return all(belief is not None and belief.state is MemberState.DEAD for belief in across)

@@ -21,7 +21,7 @@ async def test_forgotten_node_is_removed_and_can_rejoin_only_with_an_empty_disk(
         assert rejected.value.status == 409
         await play.lab.kill(N4)
         await play.until(
-            lambda: play.view.nodes[N1].opinions[N4].state is MemberState.DEAD,
+            lambda: play.view.nodes[N1].beliefs[N4].state is MemberState.DEAD,
             "n1 to mark n4 as dead",
         )
         await n1.forget(N4)

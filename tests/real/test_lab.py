@@ -126,7 +126,7 @@ async def test_isolated_node_is_declared_dead_and_undo_reconnects_it() -> None:
         await on.lab.links.isolate(N3)
         await on.until(
             lambda: all(
-                (belief := on.view.nodes[name].opinions.get(N3)) is not None
+                (belief := on.view.nodes[name].beliefs.get(N3)) is not None
                 and belief.state is MemberState.DEAD
                 for name in (N1, N2)
             ),

@@ -43,7 +43,7 @@ async def test_keys_are_readable_again_after_the_disks_are_remounted() -> None:
         async with HttpApiClient(on.lab.http_addresses_by_node()[N1]) as client:
             assert (await client.put("late", b"v")).status == 503, "two of three disks are gone"
         await on.until(
-            lambda: str(places[1]) in on.view.nodes[N3].disk_error, "n3 to say why it refuses"
+            lambda: str(places[1]) in on.view.nodes[N3].refusal, "n3 to say why it refuses"
         )
         await power_cut(on)
         await start(on)

@@ -54,7 +54,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         return StatusLine(f"No: {secret.clause.text}", "bad", f"No: {secret.what}")
     if judged.network_groups:
         return _split(judged, away)
-    missed = next((t for t in view.findings if t.code == "member-away"), None)
+    missed = next((t for t in view.troubles if t.code == "member-away"), None)
     if missed is not None and not away and not missed.nodes:
         return StatusLine(f"{missed.impact}.", "bad")
     if missed is not None and {*away} <= {*missed.nodes}:
@@ -64,7 +64,7 @@ def everybody(view: ClusterView, now: int) -> StatusLine:
         return StatusLine(f"No, {missed.impact}." if named else f"{summary}.", "bad", summary)
     if not away and any(judged.suspicions.values()):
         return _all_run(view, judged)
-    if not away and any(t.code == "links-missing" and t.alarm for t in view.findings):
+    if not away and any(t.code == "links-missing" and t.alarm for t in view.troubles):
         return StatusLine("Yes, but not all of them reach each other.", "warn")
     if not away:
         all_nodes = f"all {len(states)} nodes are" if len(states) > 1 else "the one node is"
@@ -118,7 +118,7 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
         if state.agreeing == state.observers > 1
         else f"{state.agreeing} of {counted(state.observers, 'other')} say so"
     )
-    refusals = [t for t in view.findings if t.code == "queries-refused" and name in t.nodes]
+    refusals = [t for t in view.troubles if t.code == "queries-refused" and name in t.nodes]
     # Recordings of that release have no subcodes.
     running = bool(refusals) and not any(
         t.subcode.endswith("-unnoticed") or NOT_NOTICED in t.cause for t in refusals
@@ -147,10 +147,10 @@ def _one_away(view: ClusterView, name: NodeId, state: NodeState) -> StatusLine:
             return StatusLine(f"Yes, but {disks_reject_phrase([name])} writes.", "warn")
         case "joining" | "starting":
             return StatusLine(f"Almost: {name} is joining.", "plain")
-        case "silent" if view.nodes[name].unresponsive:
+        case "silent" if view.nodes[name].mute:
             summary = f"{start} {name} does not answer{' us' if running else ''}"
             return StatusLine(f"{summary}; {unnoticed}.", "bad", summary)
-        case "silent" if why := view.nodes[name].http_failure:
+        case "silent" if why := view.nodes[name].window_fails:
             summary = f"Yes, but {name} answers no clients"
             return StatusLine(f"{summary}: its window {why}.", "bad", summary)
         case "silent" | "alive" | "left":
@@ -219,9 +219,9 @@ def _lost(view: ClusterView, now: int) -> StatusLine | None:
     if names := lost_disks(view, now):
         summary = f"Not known: keys may have gone with the old disks of {joined(names)}"
         return StatusLine(f"{summary}.", "bad", summary)
-    if apart := next((t for t in view.findings if t.code == "data-diverges"), None):
+    if apart := next((t for t in view.troubles if t.code == "data-diverges"), None):
         return StatusLine(f"No: {apart.impact}.", "bad")
-    lost = next((trouble for trouble in view.findings if trouble.code == "data-lost"), None)
+    lost = next((trouble for trouble in view.troubles if trouble.code == "data-lost"), None)
     if lost is not None:
         return StatusLine(f"No: {mid_sentence(lost.impact, view.nodes)}.", "bad")
     return None
@@ -233,7 +233,7 @@ def _unserved_partitions(view: ClusterView, judged: Agreement, ring: RingTable) 
         return 0
     nodes = [view.nodes.get(name) for name in ring.members]
     up = [node is not None and serves(node, judged) for node in nodes]
-    filling = [frozenset(node.receiving_partitions) if node else frozenset[int]() for node in nodes]
+    filling = [frozenset(node.filling_partitions) if node else frozenset[int]() for node in nodes]
     return sum(
         bool(owners)
         and not up[owners[0]]
@@ -268,7 +268,7 @@ def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: i
     if failed := check_failing_operations(view, judged, now):
         summary = f"Yes, but {mid_sentence(as_clauses(failed).short, view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
-    if alarm := next((trouble for trouble in view.findings if trouble.alarm), None):
+    if alarm := next((trouble for trouble in view.troubles if trouble.alarm), None):
         risk = alarm.code in ("copies-missing", "no-spare")
         summary = f"{'At risk:' if risk else 'Yes, but'} {mid_sentence(alarm.impact.removeprefix(STILL_SERVING_PREFIX), view.nodes)}"
         return StatusLine(f"{summary}.", "warn", summary)
@@ -280,7 +280,7 @@ def _all_owners_up(view: ClusterView, judged: Agreement, ring: RingTable, now: i
 
 def _with_master(view: ClusterView, now: int) -> StatusLine:
     """Describe the safety of the data in an architecture with a master."""
-    discarded = sum(discard.count for discard in view.masters.discards)
+    discarded = sum(discard.count for discard in view.court.discards)
     if discarded and architecture_of(view) == "failover":
         return StatusLine(f"No: {discarded:,} acknowledged writes were thrown away.", "bad")
     both = leaders(view, now)

@@ -48,7 +48,7 @@ def of_doubt(fact: Fact, payload: Any) -> Any:
 
 
 def of_belief(fact: Fact, payload: Any, old: Any) -> Any:
-    return spoken(replace(fact, payload=payload), old, ClusterView().incident_log, (-1, 0))
+    return spoken(replace(fact, payload=payload), old, ClusterView().casebook, (-1, 0))
 
 
 def of_witness(fact: Fact, payload: Any, book: Any, unreadable: int, audited: int) -> Any:
@@ -66,14 +66,14 @@ def spoken(fact: Fact, old: Any, book: Any, audit: tuple[int, int]) -> Any:
         return None
     nodes = {name: NodeView(name) for name in book.lives.nodes}
     if old is not None and isinstance(payload, facts.MemberChanged):
-        nodes[fact.node] = NodeView(fact.node, opinions={payload.claim.name: old})
-    draft: Any = ViewDraft(ClusterView(nodes=nodes, incident_log=book))
+        nodes[fact.node] = NodeView(fact.node, beliefs={payload.claim.name: old})
+    draft: Any = ViewDraft(ClusterView(nodes=nodes, casebook=book))
     draft.load = SimpleNamespace(unreadable=audit[0], audited=audit[1])
     return kind.line(payload, fact, draft)
 
 
 def attend_masters(court: Any, fact: Fact, nodes: Mapping[NodeId, NodeView]) -> Any:
-    draft, payload = ViewDraft(ClusterView(nodes=dict(nodes), masters=court)), fact.payload
+    draft, payload = ViewDraft(ClusterView(nodes=dict(nodes), court=court)), fact.payload
     if isinstance(payload, facts.WritesDiscarded):
         draft.writes_discarded(fact, payload)
     elif isinstance(payload, facts.WorkloadCounted):
@@ -137,7 +137,7 @@ def window_closed(self: ViewDraft, subject: NodeId) -> None:
 def introduce(self: ViewDraft, claim: Any) -> None:
     if claim.name not in self.nodes or claim.epoch > self.nodes[claim.name].epoch:
         node = self.node(claim.name)
-        self.nodes[claim.name] = replace(node, gossip=claim.gossip, http_address=claim.http_address)
+        self.nodes[claim.name] = replace(node, gossip=claim.gossip, window=claim.http_address)
 
 
 def speak(self: ViewDraft, fact: Fact, old: Any) -> None:
@@ -159,6 +159,6 @@ def mark_fault(self: ViewDraft, fact: Fact, payload: Any) -> None:
 
 def polled_member_phrase(fact: Fact, payload: MemberChanged, old: Belief | None) -> Phrase | None:
     """Return the log line for a change in a polled node's opinion, which previously was `old`."""
-    row = NodeView(fact.node, opinions={payload.claim.name: old} if old else {})
+    row = NodeView(fact.node, beliefs={payload.claim.name: old} if old else {})
     before = ViewDraft(ClusterView(nodes={fact.node: row}))
     return log_lines.member_changed(payload, replace(fact, basis="polled"), before)

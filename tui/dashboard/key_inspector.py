@@ -193,12 +193,12 @@ class KeyInspector:
                 )
                 self.seen = replace(self.seen, copies=copies)
             else:
-                await self._poll(key, [node for node in nodes if node.http_address][:NODES_MAX])
+                await self._poll(key, [node for node in nodes if node.window][:NODES_MAX])
             self._changed()
             await asyncio.sleep(ROUND_S)
 
     async def _poll(self, key: str, nodes: list[NodeView]) -> None:
-        copies = await asyncio.gather(*(read_replica(n.name, n.http_address, key) for n in nodes))
+        copies = await asyncio.gather(*(read_replica(n.name, n.window, key) for n in nodes))
         self.seen = replace(self.seen, copies=tuple(copies))
         self._changed()
         reachable = [
@@ -213,7 +213,7 @@ class KeyInspector:
                 (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
             )
             readings = await asyncio.gather(
-                *(_read(node.name, node.http_address, key, r) for r in quorums)
+                *(_read(node.name, node.window, key, r) for r in quorums)
             )
         self.seen = replace(self.seen, readings=tuple(readings))
 

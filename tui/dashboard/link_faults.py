@@ -159,7 +159,7 @@ class LinkFaults:
         nodes = self._view().nodes
         results = await asyncio.gather(
             *(
-                self._send_link_request(str(nodes[name].http_address), kind, peers)
+                self._send_link_request(str(nodes[name].window), kind, peers)
                 for name, peers in link_requests.items()
             ),
             return_exceptions=True,

@@ -169,7 +169,7 @@ def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
         (view.events is painted.events or not all(each.ended for each in view.incidents))
         and view.marks == painted.marks
         and view.disagreements is painted.disagreements
-        and view.findings is painted.findings
+        and view.troubles is painted.troubles
         and view.load_failed == painted.load_failed
         and not any(map(_is_being_detected, view.incidents))
         and (view.incidents is painted.incidents or _stage_times(view) == _stage_times(painted))

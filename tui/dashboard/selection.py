@@ -168,7 +168,7 @@ def clipboard_text(scene: Scene, screen: ScreenName) -> str:
         node = node or next(iter(scene.view.nodes.values()), None)
     elif scene.room:
         return scene.room
-    return (node.http_address or node.name) if node else ""
+    return (node.window or node.name) if node else ""
 
 
 def open_screen(selection: Selection, screen: ScreenName) -> Selection:

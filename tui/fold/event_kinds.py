@@ -70,7 +70,7 @@ def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) ->
     claim = payload.claim
     match claim.state:
         case MemberState.ALIVE:
-            old = reporter.opinions.get(claim.name) if reporter is not None else None
+            old = reporter.beliefs.get(claim.name) if reporter is not None else None
             return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
         case MemberState.SUSPECT:
             return "suspect"

@@ -88,7 +88,7 @@ def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phr
     """
     name, state = payload.claim.name, payload.claim.state
     node = before.nodes.get(fact.node)
-    old = node.opinions.get(name) if node is not None else None
+    old = node.beliefs.get(name) if node is not None else None
     polled = fact.basis != "reported"
     if name == fact.node:
         return Phrase("announced that it is leaving") if state is MemberState.LEFT else None
@@ -534,7 +534,7 @@ def _has_reporters(view: ViewDraft) -> bool:
 
 
 def _any_marked_dead(view: ViewDraft, names: tuple[NodeId, ...]) -> bool:
-    rows = (node.opinions for node in view.nodes.values() if node.connected)
+    rows = (node.beliefs for node in view.nodes.values() if node.connected)
     return any(row[name].state is MemberState.DEAD for row in rows for name in names if name in row)
 
 
@@ -544,7 +544,7 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     The line describes the most severe new problem. If no problem is new, it describes a problem
     that has ended.
     """
-    known = {(t.code, t.nodes) for t in before.findings}
+    known = {(t.code, t.nodes) for t in before.troubles}
     for trouble in payload.findings:
         if (trouble.code, trouble.nodes) not in known:
             return Phrase(trouble_text(trouble), "bad" if trouble.alarm else "plain")
@@ -552,7 +552,7 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     troubled = {name for t in payload.findings if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
     resolved = [
-        t for t in before.findings
+        t for t in before.troubles
         if (t.code, t.nodes) not in now and troubled.isdisjoint(t.nodes)
     ]  # fmt: skip
     if traits_of(before.nodes).fixed_owners:  # The problem remains while an owner is down.

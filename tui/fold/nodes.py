@@ -54,7 +54,7 @@ def reset_after_restart(node: NodeView, epoch: int) -> NodeView:
         profile=node.profile,
         pid=node.pid,
         gossip=node.gossip,
-        http_address=node.http_address,
+        window=node.window,
         process=node.process,
         process_since=node.process_since,
         samples=node.samples,
@@ -87,7 +87,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         if claim.forgotten:
             continue
         heard[claim.name] = member.last_contact
-        old = node.opinions.get(claim.name)
+        old = node.beliefs.get(claim.name)
         if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
             beliefs[claim.name] = replace(old, incarnation=claim.incarnation)
             continue
@@ -106,19 +106,19 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         profile=payload.profile,
         pid=payload.pid,
         gossip=payload.gossip,
-        http_address=payload.http_address,
+        window=payload.http_address,
         started_at=payload.started_at,
         opinions=beliefs,
-        last_contact=heard,
+        heard=heard,
         ring=None if ringless else payload.ring,
-        unpartitioned=ringless,
+        ringless=ringless,
         keys=payload.keys,
-        receiving=len(payload.receiving),
-        receiving_partitions=payload.receiving,
+        filling=len(payload.receiving),
+        filling_partitions=payload.receiving,
         waiting_on=node.waiting_on if payload.receiving else "",
         transfers={item.partition: item for item in payload.transfers},
         drain=payload.drain,
-        keys_by_partition=payload.keys_by_partition,
+        stock=payload.keys_by_partition,
         hints=payload.hints,
         faults=payload.faults,
         faults_allowed=payload.faults_allowed,
@@ -127,15 +127,15 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         departed=departed,
         trees=payload.trees,
         architecture=payload.architecture,
-        followed_master=payload.followed_master,
-        engine_info=payload.engine_info,
-        disk_error_at=fact.at if payload.disk_error else node.disk_error_at,
-        disk_error=payload.disk_error or node.disk_error,
+        rule=payload.followed_master,
+        telling=payload.engine_info,
+        refused_at=fact.at if payload.disk_error else node.refused_at,
+        refusal=payload.disk_error or node.refusal,
         disk_full=payload.disk_full if payload.disk_error else node.disk_full,
         disk_cause=payload.disk_cause if payload.disk_error else node.disk_cause,
         new_disks=payload.new_disks,
-        unverified_partitions=payload.unproven,
-        snapshot_at=fact.at,
+        unproven=payload.unproven,
+        told_from=fact.at,
         other_secrets=payload.other_secrets,
         recent=payload.recent,
         path_problems=payload.path_problems,
@@ -176,12 +176,12 @@ def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> No
         node,
         incarnation=payload.incarnation,
         keys=payload.keys,
-        receiving=payload.receiving,
-        receiving_partitions=node.receiving_partitions if payload.receiving else (),
+        filling=payload.receiving,
+        filling_partitions=node.filling_partitions if payload.receiving else (),
         waiting_on=node.waiting_on if payload.receiving else "",
         transfers=node.transfers if payload.receiving else {},
         hints=payload.hints,
-        last_contact={**node.last_contact, **payload.last_contact},
+        heard={**node.heard, **payload.last_contact},
         view_digest=payload.view,
         health=payload.health,
         samples=(*samples[first:], sample),
@@ -194,12 +194,12 @@ def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> No
         extras=payload.extras,
         processes=payload.processes or node.processes,
         applications=payload.applications or node.applications,
-        disk_error_at=fact.at if payload.disk_error else node.disk_error_at,
-        disk_error=payload.disk_error or node.disk_error,
+        refused_at=fact.at if payload.disk_error else node.refused_at,
+        refusal=payload.disk_error or node.refusal,
         disk_full=payload.disk_full if payload.disk_error else node.disk_full,
         disk_cause=payload.disk_cause if payload.disk_error else node.disk_cause,
         new_disks=payload.new_disks,
-        unverified_partitions=payload.unproven,
+        unproven=payload.unproven,
         recent=payload.recent,
         path_problems=payload.path_problems,
         room_code=payload.room_code,
@@ -212,9 +212,9 @@ def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> N
     if claim.name == node.name:
         return replace(node, departed=claim.state is MemberState.LEFT)
     if claim.forgotten:
-        beliefs = {name: belief for name, belief in node.opinions.items() if name != claim.name}
-        return replace(node, opinions=beliefs)
-    old = node.opinions.get(claim.name, NEW_BELIEF)
+        beliefs = {name: belief for name, belief in node.beliefs.items() if name != claim.name}
+        return replace(node, beliefs=beliefs)
+    old = node.beliefs.get(claim.name, NEW_BELIEF)
     same = (old.state, old.epoch) == (claim.state, claim.epoch)
     same_suspicion = same and old.incarnation == claim.incarnation
     new = Belief(
@@ -228,11 +228,11 @@ def apply_member_change(node: NodeView, fact: Fact, payload: MemberChanged) -> N
         deadline=old.deadline if same_suspicion else 0,
         confirmations=old.confirmations if same_suspicion else 0,
     )
-    return replace(node, opinions={**node.opinions, claim.name: new})
+    return replace(node, beliefs={**node.beliefs, claim.name: new})
 
 
 def apply_suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised) -> NodeView:
-    old = node.opinions.get(payload.subject, NEW_BELIEF)
+    old = node.beliefs.get(payload.subject, NEW_BELIEF)
     known = old.state is MemberState.SUSPECT and old.epoch == payload.subject_epoch
     new = replace(
         old,
@@ -244,40 +244,40 @@ def apply_suspicion_raised(node: NodeView, fact: Fact, payload: SuspicionRaised)
         deadline=payload.deadline,
         confirmations=0,
     )
-    return replace(node, opinions={**node.opinions, payload.subject: new})
+    return replace(node, beliefs={**node.beliefs, payload.subject: new})
 
 
 def apply_suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirmed) -> NodeView:
-    belief = node.opinions.get(payload.subject)
+    belief = node.beliefs.get(payload.subject)
     if belief is None or belief.state is not MemberState.SUSPECT:
         return node
     new = replace(belief, deadline=payload.deadline, confirmations=payload.confirmations)
-    return replace(node, opinions={**node.opinions, payload.subject: new})
+    return replace(node, beliefs={**node.beliefs, payload.subject: new})
 
 
 def apply_ring_change(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
     if payload.ring.undivided:
         return node
     gained = _owned_partitions(payload.ring, node.name) - _owned_partitions(node.ring, node.name)
-    waiting = {*node.receiving_partitions, *gained} & _owned_partitions(payload.ring, node.name)
+    waiting = {*node.filling_partitions, *gained} & _owned_partitions(payload.ring, node.name)
     if not payload.gained:
-        waiting &= set(node.receiving_partitions)
+        waiting &= set(node.filling_partitions)
     return replace(
         node,
         ring=payload.ring,
-        receiving_partitions=tuple(sorted(waiting)),
-        receiving=len(waiting),
+        filling_partitions=tuple(sorted(waiting)),
+        filling=len(waiting),
         transfers={p: item for p, item in node.transfers.items() if p in waiting},
     )
 
 
 def apply_partition_received(node: NodeView, _: Fact, payload: PartitionFilled) -> NodeView:
     if not payload.remaining:
-        return replace(node, receiving=0, receiving_partitions=(), waiting_on="", transfers={})
+        return replace(node, filling=0, filling_partitions=(), waiting_on="", transfers={})
     return replace(
         node,
-        receiving=payload.remaining,
-        receiving_partitions=tuple(p for p in node.receiving_partitions if p != payload.partition),
+        filling=payload.remaining,
+        filling_partitions=tuple(p for p in node.filling_partitions if p != payload.partition),
         transfers={p: item for p, item in node.transfers.items() if p != payload.partition},
     )
 
@@ -402,12 +402,12 @@ class LastSeenTracker:
         """Write the collected times into the node views."""
         for name, at in self._reported_at.items():
             node = self._nodes[name]
-            heard = node.last_contact
+            heard = node.heard
             if name in self._heard:
                 newer = {s: t for s, t in self._heard[name].items() if t > heard.get(s, 0)}
                 heard = {**heard, **newer} if newer else heard
-            if at > node.reported_at or heard is not node.last_contact:
+            if at > node.reported_at or heard is not node.heard:
                 reported = max(at, node.reported_at)
-                self._nodes[name] = replace(node, reported_at=reported, last_contact=heard)
+                self._nodes[name] = replace(node, reported_at=reported, heard=heard)
         self._reported_at.clear()
         self._heard.clear()

@@ -148,7 +148,7 @@ class MemberStateCounts:
     def _add_observer(self, name: NodeId, row: NodeView, changed: set[NodeId]) -> None:
         """Add the current member list of a live node to the counts."""
         before = self._live.get(name)
-        if before is row.opinions and self._epochs[name] == row.epoch:
+        if before is row.beliefs and self._epochs[name] == row.epoch:
             return
         if before is None:
             changed.update(self._columns)  # A new observer affects every column.
@@ -158,8 +158,8 @@ class MemberStateCounts:
         if self._epochs.get(name) != row.epoch:
             self._epochs[name] = row.epoch
             self._split = None
-        self._live[name] = row.opinions
-        self._apply_member_list_diff(name, before, row.opinions, changed)
+        self._live[name] = row.beliefs
+        self._apply_member_list_diff(name, before, row.beliefs, changed)
 
     def _remove_observer(self, name: NodeId, changed: set[NodeId]) -> None:
         self._apply_member_list_diff(name, self._live[name], NOTHING, changed)

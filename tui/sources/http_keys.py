@@ -24,10 +24,10 @@ class HttpKeyStore:
         from cluster.client.tracing import TracingClient
 
         node = view.nodes.get(operation.node)
-        if node is None or not node.http_address:
+        if node is None or not node.window:
             return replace(operation, outcome="failed", detail="its HTTP address is not known yet")
         client = TracingClient(
-            node.http_address,
+            node.window,
             token=read_env_token(),
             tls=is_tls_enabled(),
             timeout=self._timeout_s,

@@ -10,7 +10,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.compat.adapters.simulator import Overheard
+from cluster.compat.restore import with_renames
 from cluster.compat.signatures import stand_in
+from cluster.compat.tables import RENAMED
 from cluster.config import SECOND, Config
 from cluster.experiments.compare import simulated as compare
 from cluster.experiments.compare.results import ArchitectureResult
@@ -42,10 +44,11 @@ def play(current: Any) -> Callable[..., PairRecord]:
     function.
     """
     pair = current.__self__
+    renames = RENAMED.get(pair.experiment.__module__, {}).get(pair.experiment.__name__, {})
 
     def wrapper(seed: int, progress: Progress | None = None, *args: Any, **kwargs: Any) -> Any:
         def experiment(run: PairRun) -> Any:
-            return pair.experiment(run, *args, **kwargs)
+            return with_renames(pair.experiment, renames)(run, *args, **kwargs)
 
         return replace(pair, experiment=experiment).play(seed, progress)
 

@@ -283,7 +283,7 @@ def test_status_names_every_node_that_makes_it_unhealthy() -> None:
 def test_missing_quorum_is_unhealthy_even_if_nodes_agree() -> None:
     view = view_at(QUIET)
     nodes = {
-        name: replace(node, receiving_partitions=tuple(range(64)) if name != "n1" else ())
+        name: replace(node, filling_partitions=tuple(range(64)) if name != "n1" else ())
         for name, node in view.nodes.items()
     }
     said = status(replace(view, nodes=nodes), QUIET)

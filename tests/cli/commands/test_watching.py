@@ -91,7 +91,7 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     # A node that had left restarts. The other nodes form a healthy cluster without it.
     small = replace(ring, members=ring.members[1:], owners=((0, 1, 2),) * ring.partitions)
     without = {name: replace(node, ring=small) for name, node in quiet.nodes.items()}
-    copying = {**quiet.nodes, first: replace(quiet.nodes[first], receiving=7)}
+    copying = {**quiet.nodes, first: replace(quiet.nodes[first], filling=7)}
     steps = [
         None,
         view_at(DEAD),

@@ -78,7 +78,7 @@ async def flooded(way: Way) -> AsyncGenerator[Flooded]:
         await on.start()
         flood = Flooded(on, way)
         doors = on.view.nodes
-        address = next(n.http_address for n in doors.values() if n.name == "n2")
+        address = next(n.window for n in doors.values() if n.name == "n2")
         async with HttpApiClient(Address(address)) as client:
             declared = await client.send("POST", "/flows", body=spec(way))
             assert declared.status == 200, declared.body

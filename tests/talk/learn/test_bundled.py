@@ -66,7 +66,7 @@ async def test_lesson_begins_after_the_initial_transfers() -> None:
 
     def observe(session: LessonSession) -> None:
         if not session.is_starting and not filling:
-            filling.extend(node.receiving for node in session.performance.view.nodes.values())
+            filling.extend(node.filling for node in session.performance.view.nodes.values())
 
     await run_lesson(short_lesson(), SimulatedLessonBackend(1), on_tick=observe)
     assert filling == [0] * 5

@@ -396,7 +396,7 @@ async def test_y_copies_the_selection_in_command_line_form() -> None:
         await pilot.press("down", "y")
         await see(pilot, lambda: bool(app.clipboard))
         node = app.feed.view.nodes[NodeId("n1")]
-        assert app.clipboard == (node.http_address or "n1")
+        assert app.clipboard == (node.window or "n1")
         await see_notice(pilot, app.clipboard)
 
 

@@ -57,7 +57,7 @@ async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Wa
         nodes = {
             name: replace(
                 known[name],
-                http_address=Address(f"127.0.0.1:{port}/{name}"),
+                window=Address(f"127.0.0.1:{port}/{name}"),
                 faults_allowed=name in allowing,
                 connected=True,
             )

@@ -30,7 +30,7 @@ def finished_stages(view: ClusterView) -> int:
 
 
 def is_seen_as(view: ClusterView, state: MemberState) -> bool:
-    return view.nodes[NodeId("n1")].opinions[NodeId("n4")].state is state
+    return view.nodes[NodeId("n1")].beliefs[NodeId("n4")].state is state
 
 
 @pytest.mark.slow

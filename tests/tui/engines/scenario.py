@@ -35,7 +35,7 @@ def reschedule(
 
 def diagnoses_of(view: ClusterView) -> list[str]:
     """Return the adapter's findings as `CODE/SUBCODE`."""
-    return [f"{finding.code}/{finding.subcode}" for finding in view.findings]
+    return [f"{finding.code}/{finding.subcode}" for finding in view.troubles]
 
 
 class Observation(NamedTuple):
@@ -51,7 +51,7 @@ class Observation(NamedTuple):
     @property
     def finding(self) -> Finding:
         """The adapter's most important finding."""
-        return self.view.findings[0]
+        return self.view.troubles[0]
 
     @property
     def diagnoses(self) -> list[str]:

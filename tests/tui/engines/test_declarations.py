@@ -115,7 +115,7 @@ def test_shared_quorum_check_runs_unless_the_adapter_has_its_own(module: str) ->
 @pytest.mark.parametrize("system", RECORDED)
 def test_recording_without_traits_gets_those_of_its_adapter(system: str) -> None:
     info = declaration(ENGINES[system].adapter)
-    assert traits_of({A: NodeView(A, engine_info=replace(info, traits=None))}) == info.traits
+    assert traits_of({A: NodeView(A, telling=replace(info, traits=None))}) == info.traits
 
 
 def test_range_without_a_quorum_is_critical_and_starts_the_verdict() -> None:

@@ -53,7 +53,7 @@ class Watcher:
         return any(
             f"{finding.code}/{finding.subcode}".startswith(diagnosis)
             and {*nodes} <= {*finding.nodes}
-            for finding in self.view.findings
+            for finding in self.view.troubles
         )
 
     def is_healthy(self, size: int) -> bool:

@@ -86,7 +86,7 @@ def test_node_row_reflects_the_reports_of_its_node() -> None:
     assert node.profile == "demo"
     assert node.process == "running"
     assert node.connected
-    assert set(node.opinions) == {"n2", "n3", "n4", "n5"}
+    assert set(node.beliefs) == {"n2", "n3", "n4", "n5"}
     assert node.ring is not None
     assert len(node.ring.members) == 5
     assert node.samples[-1].rates.puts > 0
@@ -168,13 +168,13 @@ def test_snapshot_is_applied_although_it_repeats_a_sequence_number() -> None:
 def test_fact_from_an_earlier_epoch_is_ignored() -> None:
     view = fold(ClusterView(), [fact(1, NodeStarted("demo", 5, 0), epoch=9)])
     late = fact(800, MemberChanged(CLAIM, None, "gossip", N2), epoch=8)
-    assert fold(view, [late]).nodes[N1].opinions == {}
+    assert fold(view, [late]).nodes[N1].beliefs == {}
 
 
 def test_restart_clears_beliefs_and_keeps_samples() -> None:
     view = view_at(DEAD)
     born = fold(view, [fact(1, NodeStarted("demo", 9, 0), N1, epoch=DEAD, at=DEAD)])
-    assert born.nodes[N1].opinions == {}
+    assert born.nodes[N1].beliefs == {}
     assert born.nodes[N1].hints == ()
     assert born.nodes[N1].samples == view.nodes[N1].samples
 
@@ -201,7 +201,7 @@ def test_unreceived_message_stays_open() -> None:
 
 def test_received_message_updates_last_heard_time() -> None:
     view = told(MessageReceived(N2, 4, 3, "ping"))
-    assert view.nodes[N1].last_contact == {N2: START + 1}
+    assert view.nodes[N1].heard == {N2: START + 1}
 
 
 def test_view_collections_are_bounded() -> None:
@@ -223,7 +223,7 @@ def test_a_suspicion_has_its_deadline_whichever_fact_comes_first() -> None:
     changed = MemberChanged(CLAIM, MemberState.ALIVE, "probe", N1)
     raised = SuspicionRaised(N2, 7, 1, N1, "silent", START + SECOND)
     for order in ([changed, raised], [raised, changed]):
-        belief = told(*order).nodes[N1].opinions[N2]
+        belief = told(*order).nodes[N1].beliefs[N2]
         assert belief.state is MemberState.SUSPECT
         assert belief.deadline == START + SECOND
 
@@ -231,7 +231,7 @@ def test_a_suspicion_has_its_deadline_whichever_fact_comes_first() -> None:
 def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
     first = told(MemberChanged(CLAIM, None, "probe", N1))
     again = MemberChanged(replace(CLAIM, incarnation=2), MemberState.SUSPECT, "gossip", N2)
-    belief = fold(first, [fact(9, again)]).nodes[N1].opinions[N2]
+    belief = fold(first, [fact(9, again)]).nodes[N1].beliefs[N2]
     assert (belief.since, belief.incarnation) == (START + 1, 2)
 
 
@@ -243,7 +243,7 @@ def test_observed_process_exit_does_not_change_beliefs() -> None:
     assert view.nodes[N4].process == "gone"
     assert not view.nodes[N4].connected
     assert all(
-        n.opinions[N4].state is MemberState.ALIVE for n in view.nodes.values() if n.name != N4
+        n.beliefs[N4].state is MemberState.ALIVE for n in view.nodes.values() if n.name != N4
     )
 
 
@@ -320,7 +320,7 @@ def test_marks_label_the_stages_of_a_failure() -> None:
 def test_partitions_are_transferred_gradually() -> None:
     off = KILLED + 9 * SECOND + 700_000
     node = view_at(off, removed_story).nodes[N1]
-    assert 0 < node.receiving < 9
+    assert 0 < node.filling < 9
     assert node.ring is not None
     assert "n4" not in node.ring.members
 

@@ -20,15 +20,13 @@ OBSERVERS = 12
 def _view(members: list[NodeId], ring: RingTable, dead: tuple[str, ...]) -> ClusterView:
     """Return a view in which the first nodes report, and all agree on the nodes that are dead."""
     template = view_at(QUIET).nodes[NodeId("n1")]
-    alive = template.opinions[NodeId("n2")]
+    alive = template.beliefs[NodeId("n2")]
     beliefs = {n: replace(alive, state=MemberState.DEAD) if n in dead else alive for n in members}
     nodes = {name: NodeView(name) for name in members}
     for name in members[:OBSERVERS]:
         if name not in dead:
             others = {other: belief for other, belief in beliefs.items() if other != name}
-            nodes[name] = replace(
-                template, name=name, opinions=others, ring=ring, epoch=alive.epoch
-            )
+            nodes[name] = replace(template, name=name, beliefs=others, ring=ring, epoch=alive.epoch)
     return ClusterView(at=QUIET, nodes=nodes)
 
 
@@ -47,8 +45,8 @@ def redis(*dead: str) -> Scene:
     nodes = {
         name: replace(
             node,
-            engine_info=TELLING,
-            followed_master=FollowedMaster(members[index % 3], 1, index < 3),
+            telling=TELLING,
+            rule=FollowedMaster(members[index % 3], 1, index < 3),
         )
         for index, (name, node) in enumerate(view.nodes.items())
     }

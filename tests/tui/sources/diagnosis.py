@@ -11,12 +11,12 @@ def reasons(view, now):
 
 def diagnoses(view):
     """Return the subcode and the nodes of each finding that the adapter reported."""
-    return [(finding.subcode, finding.nodes) for finding in view.findings]
+    return [(finding.subcode, finding.nodes) for finding in view.troubles]
 
 
 def all_agree(view, now, count):
     """Return whether exactly `count` nodes report, all agree, and nothing is wrong."""
     views = agreement(view, now)
     return (
-        views.all and len(views.observers) == count and not view.findings and not reasons(view, now)
+        views.all and len(views.observers) == count and not view.troubles and not reasons(view, now)
     )

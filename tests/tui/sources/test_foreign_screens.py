@@ -99,7 +99,7 @@ def test_first_poll_includes_engine_specific_metrics() -> None:
 def test_reported_metric_is_not_listed_as_missing() -> None:
     first = scene_of(1).view
     told = replace(TELLING, metrics=("keys", "ring", "messages"))
-    nodes = {name: replace(each, engine_info=told) for name, each in first.nodes.items()}
+    nodes = {name: replace(each, telling=told) for name, each in first.nodes.items()}
     view = replace(first, nodes=nodes)
     assert reports(view, "keys")
     assert not unavailable_reason(view, "ring")

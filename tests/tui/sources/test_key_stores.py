@@ -47,7 +47,7 @@ async def test_http_put_replaces_what_it_read_and_only_the_write_is_traced(
     node = FakeNode()
     node.answer = answer
     async with window(node) as address:
-        view = ClusterView(nodes={N1: NodeView(N1, http_address=address)})
+        view = ClusterView(nodes={N1: NodeView(N1, window=address)})
         result = await HttpKeyStore().perform(PUT, view)
     assert result.outcome == outcome
     key = PUT.key.encode()

@@ -130,9 +130,9 @@ def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD
             node,
             connected=name not in lost,
             started_at=node.started_at - 60 * SECOND,
-            opinions={
+            beliefs={
                 other: replace(held, state=state) if other in lost else held
-                for other, held in node.opinions.items()
+                for other, held in node.beliefs.items()
             },
         )
         for name, node in view.nodes.items()
@@ -150,11 +150,11 @@ def began_again(*strange: NodeId, refused_at: int = 0) -> ClusterView:
             other: replace(held, state=MemberState.DEAD, since=three.at - 2 * SECOND)
             if other in apart
             else replace(held, epoch=held.epoch + (other in strange))
-            for other, held in node.opinions.items()
+            for other, held in node.beliefs.items()
         }
         drops = {three.nodes[other].gossip: refused_at for other in apart if refused_at}
         began = node.started_at - 60 * SECOND
-        rows[name] = replace(node, opinions=beliefs, other_secrets=drops, started_at=began)
+        rows[name] = replace(node, beliefs=beliefs, other_secrets=drops, started_at=began)
         if name in strange:
             rows[name] = replace(rows[name], epoch=node.epoch + 1, started_at=three.at - 5 * SECOND)
     return replace(three, nodes=rows)
@@ -270,29 +270,27 @@ def _marked_dead_while_running() -> Moment:
             other: replace(belief, state=states[other], since=view.at - SECOND)
             if N3 in (name, other)
             else belief
-            for other, belief in node.opinions.items()
+            for other, belief in node.beliefs.items()
         }
-        view = changed(view, name, opinions=beliefs, started_at=node.started_at - 60 * SECOND)
+        view = changed(view, name, beliefs=beliefs, started_at=node.started_at - 60 * SECOND)
     return _latest(view)
 
 
 def _new_disks() -> Moment:
-    return changed(
-        changed(view_at(QUIET), N1, new_disks=(N3, N4)), N3, unverified_partitions=12
-    ), QUIET
+    return changed(changed(view_at(QUIET), N1, new_disks=(N3, N4)), N3, unproven=12), QUIET
 
 
 def _without_load(view: ClusterView) -> ClusterView:
-    return replace(view, load=None, masters=replace(view.masters, operation_counts=()))
+    return replace(view, load=None, court=replace(view.court, operation_counts=()))
 
 
 def _copying(view: ClusterView, *names: str) -> ClusterView:
-    return changed(view, *names, receiving=64, receiving_partitions=tuple(range(64)))
+    return changed(view, *names, filling=64, filling_partitions=tuple(range(64)))
 
 
 def _hints_for_a_full_disk() -> Moment:
     view = changed(disks_full("n3"), N1, hints=(HintCount(N3, 7, END),))
-    return changed(view, N3, receiving=4, receiving_partitions=(1, 2, 3, 4)), END
+    return changed(view, N3, filling=4, filling_partitions=(1, 2, 3, 4)), END
 
 
 def room_crashed(ago_us: int) -> ClusterView:
@@ -334,7 +332,7 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "facts-missed": _facts_missed,
     "reports-ended": lambda: (view_at(QUIET), QUIET + 12 * SECOND),
     "http-closed": lambda: (changed(view_at(QUIET), N4, connected=False), QUIET),
-    "http-fails": lambda: (changed(view_at(QUIET), N4, http_failure="refuses connections"), QUIET),
+    "http-fails": lambda: (changed(view_at(QUIET), N4, window_fails="refuses connections"), QUIET),
     "reports-late": lambda: (changed(view_at(QUIET), N4, reported_at=QUIET - 5 * SECOND), QUIET),
     "stopped-outside-sample": _stopped_outside_sample,
     "news-spreading": _news_spreading,

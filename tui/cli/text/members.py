@@ -17,7 +17,7 @@ def members(view: ClusterView, now: int) -> dict[str, dict[str, str]]:
     membership = agreement(view, now)
     return {
         observer: {
-            subject: belief.state.word for subject, belief in view.nodes[observer].opinions.items()
+            subject: belief.state.word for subject, belief in view.nodes[observer].beliefs.items()
         }
         for observer in membership.observers
     }

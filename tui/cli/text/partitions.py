@@ -52,7 +52,7 @@ def plan_rebalance(
         )
     keys: dict[int, int] = {}
     for node in view.nodes.values():
-        for partition, count in enumerate(node.keys_by_partition):
+        for partition, count in enumerate(node.stock):
             if node.name in ring.owners[partition]:
                 keys[partition] = max(keys.get(partition, 0), count)
     return plan_ring_change(ring, joins, drains, replicas, SLACK, keys)
@@ -189,15 +189,15 @@ def transfers(view: ClusterView, now: int) -> list[dict[str, Any]]:
     return [
         {
             "node": node.name,
-            "filling": node.receiving,
-            "partitions": list(node.receiving_partitions),
+            "filling": node.filling,
+            "partitions": list(node.filling_partitions),
             "waiting_on": node.waiting_on,
             "hints": {depth.target: depth.count for depth in node.hints},
             "transfers": [_transfer_json(node.transfers[p]) for p in sorted(node.transfers)],
             "drain": _drain_json(node.drain),
         }
         for node in view.nodes.values()
-        if node.receiving or node.hints or node.transfers or node.drain
+        if node.filling or node.hints or node.transfers or node.drain
     ]
 
 

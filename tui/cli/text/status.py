@@ -55,12 +55,12 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     has its own line, with its full cause and its next step.
     """
     line = verdict(view, now)
-    if not any(finding.alarm or finding.next_step for finding in view.findings):
+    if not any(finding.alarm or finding.next_step for finding in view.troubles):
         return [line.whole]
     lines: list[str] = []
     for span in line.spans:
         finding = span.finding
-        if finding not in view.findings or not (finding.cause or finding.next_step):
+        if finding not in view.troubles or not (finding.cause or finding.next_step):
             lines.append(line.whole[span.start : span.end])
             continue
         problem = describe(replace(finding, next_step=""), age_text(view, now, finding))

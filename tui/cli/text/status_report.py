@@ -389,10 +389,10 @@ def _node_status(
 ) -> NodeStatus:
     nodes = view.nodes
     state: NodeState = state_of(node, membership, now)
-    beliefs = {o: nodes[o].opinions.get(node.name) for o in membership.observers if o != node.name}
+    beliefs = {o: nodes[o].beliefs.get(node.name) for o in membership.observers if o != node.name}
     reporting = node.name in membership.observers
     is_native = engine_info(view) is None
-    has_master_info = is_native or any(n.followed_master.leads for n in nodes.values())
+    has_master_info = is_native or any(n.rule.leads for n in nodes.values())
     known = [belief for belief in beliefs.values() if belief is not None]
     return NodeStatus(
         name=node.name,
@@ -406,17 +406,15 @@ def _node_status(
         hints=sum(depth.count for depth in node.hints)
         if reporting and reports(view, "hints")
         else None,
-        filling=node.receiving if reporting else None,
+        filling=node.filling if reporting else None,
         faults=list(node.faults) if reporting else None,
         reporting=reporting,
-        window=node.http_address,
+        window=node.window,
         seen_by={
             observer: "unknown" if belief is None else belief.state.word
             for observer, belief in beliefs.items()
         },
-        rule=RuleStatus(
-            node.followed_master.master, node.followed_master.term, node.followed_master.leads
-        )
+        rule=RuleStatus(node.rule.master, node.rule.term, node.rule.leads)
         if reporting and has_master_info
         else None,
         queue=node.queue if reporting else None,
@@ -428,10 +426,10 @@ def _node_status(
         applications=list(map(_application_status, node.applications)) if reporting else [],
         cut_off=state.cut_off,
         refusal=_describe_disk_failure(node) if refuses_writes(node, now) else "",
-        stuck=is_native and state.word in ("dead", "removed") and node.http_failure == HANGS,
+        stuck=is_native and state.word in ("dead", "removed") and node.window_fails == HANGS,
     )
 
 
 def _describe_disk_failure(node: NodeView) -> str:
-    cause = disk_cause(node.disk_error, node.disk_cause)
-    return node.disk_error if node.disk_error.startswith(cause) else cause
+    cause = disk_cause(node.refusal, node.disk_cause)
+    return node.refusal if node.refusal.startswith(cause) else cause

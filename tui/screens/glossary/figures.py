@@ -126,7 +126,7 @@ def describe_key_count(scene: Scene) -> str:
 
 def describe_last_heard(scene: Scene) -> str:
     last = {
-        name: max((node.last_contact.get(name, 0) for node in live_nodes(scene)), default=0)
+        name: max((node.heard.get(name, 0) for node in live_nodes(scene)), default=0)
         for name in scene.view.nodes
     }
     known = {name: at for name, at in last.items() if at}
@@ -237,7 +237,7 @@ def describe_suspicion_deadline(scene: Scene) -> str:
     due = [
         (belief.deadline, name)
         for node in live_nodes(scene)
-        for name, belief in node.opinions.items()
+        for name, belief in node.beliefs.items()
         if belief.deadline > scene.now and belief.state.word == "suspect"
     ]
     if not due:

@@ -62,7 +62,7 @@ def paint_lag_panel(frame: Frame, scene: Scene, box: Box) -> None:
                 "warn" if since else "faint",
             )
             at, peer = max(
-                ((at, peer) for peer, at in node.last_contact.items() if peer in labels),
+                ((at, peer) for peer, at in node.heard.items() if peer in labels),
                 default=(0, ""),
             )
             frame.text(

@@ -95,7 +95,7 @@ def _change_of(
     holders = [
         (observer, belief)
         for observer in membership.observers
-        if (belief := nodes[observer].opinions.get(name)) is not None
+        if (belief := nodes[observer].beliefs.get(name)) is not None
         and observer not in subject.late
         and observer not in ignored
     ]

@@ -24,8 +24,8 @@ def _rate(node: NodeView, count: Callable[[Sample], int], form: Callable[[float]
 
 
 def _format_alive_peers(node: NodeView) -> str:
-    alive = sum(belief.state is MemberState.ALIVE for belief in node.opinions.values())
-    return f"{alive} of {len(node.opinions)}" if node.opinions else ""
+    alive = sum(belief.state is MemberState.ALIVE for belief in node.beliefs.values())
+    return f"{alive} of {len(node.beliefs)}" if node.beliefs else ""
 
 
 _COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {

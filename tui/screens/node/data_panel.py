@@ -86,7 +86,7 @@ def data_summary(scene: Scene, node: NodeView) -> list[Field]:
 def data_fields(scene: Scene, node: NodeView, width: int) -> list[Field]:
     """Return the rows of the Data panel, with lists of partitions wrapped to `width`."""
     fields = [*_replica_count(scene, node), *_hints(scene, node), *_activities(node)]
-    if node.engine_info is None:
+    if node.telling is None:
         fields.append(_anti_entropy_field(scene, node))
     count, rooms = rooms_of(scene.view, node.name)
     room = max(8, width - _LABEL_WIDTH)
@@ -117,7 +117,7 @@ def _hints(scene: Scene, node: NodeView) -> list[Field]:
             stored = f"{sum(hint.count for hint in node.hints):,} for {len(node.hints):,} nodes"
         age = duration(scene.now - min(hint.oldest_at for hint in node.hints))
         fields.append(Field("hints stored", f"{stored}, oldest {age}", "warn"))
-    elif node.engine_info is None:
+    elif node.telling is None:
         fields.append(Field("hints stored", "none", "faint"))
     waiting = hints_stored_for(scene.view, node.name, agreement(scene.view, scene.now))
     if waiting:
@@ -129,9 +129,9 @@ def _hints(scene: Scene, node: NodeView) -> list[Field]:
 
 def _activities(node: NodeView) -> list[Field]:
     fields: list[Field] = []
-    if node.receiving:
+    if node.filling:
         waiting = f", waiting for {node.waiting_on}" if node.waiting_on else ""
-        fields.append(Field("receiving", counted(node.receiving, "partition") + waiting, "joining"))
+        fields.append(Field("receiving", counted(node.filling, "partition") + waiting, "joining"))
     for row in list(node.transfers.values())[:2]:
         source = f" from {row.source}" if row.source else ""
         progress = f"{row.keys:,} keys, {row.size / 1e6:.1f} MB{source}"
@@ -149,7 +149,7 @@ def _anti_entropy_field(scene: Scene, node: NodeView) -> Field:
     """Describe the node's latest anti-entropy exchanges with reachable peers. Results for
     unreachable peers are outdated and ignored.
     """
-    alive = {name for name, belief in node.opinions.items() if belief.state is MemberState.ALIVE}
+    alive = {name for name, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
     compared = [tree for tree in node.trees if tree.at and tree.peer in alive]
     if not compared:
         return Field("anti-entropy", "no current result", "faint")

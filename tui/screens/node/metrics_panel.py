@@ -53,11 +53,7 @@ def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
     """Return the metrics that a node reports. A simulated node uses no memory, and has no machine metrics."""
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
     metrics = [metric for metric in known if reports(scene.view, metric.figure)]
-    if (
-        node.engine_info is None
-        and node.samples
-        and not any(map(node_detail.memory_mb, node.samples))
-    ):
+    if node.telling is None and node.samples and not any(map(node_detail.memory_mb, node.samples)):
         return [
             m
             for m in metrics

@@ -27,7 +27,7 @@ _WIDE: Final = 52
 
 def has_estimated_round_trips(node: NodeView) -> bool:
     """Return whether a node's round trips are computed from network coordinates instead of measured."""
-    return node.engine_info is not None and "round trips" in node.engine_info.estimates
+    return node.telling is not None and "round trips" in node.telling.estimates
 
 
 def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
@@ -67,7 +67,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
         text, role = _peer_state_cell(scene, node, peer)
         frame.text(state_x, y, text, role if live else "faint")
         if has_heard:
-            at = node.last_contact.get(peer.name, 0)
+            at = node.heard.get(peer.name, 0)
             late = bool(at) and scene.now - at > LATE_US
             frame.right(heard_right, y, age(scene.now - at) if at else "–", "warn" if late else "")
         if has_trips:
@@ -85,12 +85,12 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
 
 
 def _is_alive(observer: NodeView, peer: NodeView) -> bool:
-    belief = observer.opinions.get(peer.name)
+    belief = observer.beliefs.get(peer.name)
     return belief is not None and belief.state is MemberState.ALIVE
 
 
 def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[str, str]:
-    glyphs, belief = SETS[scene.glyphs], observer.opinions.get(peer.name)
+    glyphs, belief = SETS[scene.glyphs], observer.beliefs.get(peer.name)
     if belief is None:
         return f"{glyphs.joining} unknown", "joining"
     symbol, role = state_glyph(glyphs, belief.state)

@@ -49,7 +49,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         paint_fields_panel(frame, box, "Node", [Field("", "No node has reported yet.", "faint")])
         return frame
     # A node that has never responded doesn't know which system it belongs to.
-    node = replace(scene.view.nodes[name], engine_info=engine_info(scene.view))
+    node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
     paint_chrome(frame, scene, "node", name, node_sentence(scene.view, name, scene.now))
     summary = data_summary(scene, node) if width < _WIDE else []
     box = _paint_identity(frame, scene, box, node, summary)
@@ -134,8 +134,8 @@ def _paint_identity(
     ]
     panel, below = box.split_top(len(lines) + 2)
     details = _uptime_and_health_labels(scene, node)
-    address = "HTTP address" if node.engine_info is None else "address"
-    copies = scene.takes_keys and node.http_address not in ("", UNKNOWN_ADDRESS)
+    address = "HTTP address" if node.telling is None else "address"
+    copies = scene.takes_keys and node.window not in ("", UNKNOWN_ADDRESS)
     inner = paint_panel(
         frame,
         panel,
@@ -166,18 +166,16 @@ def _pack_fields_into_lines(fields: list[Field], width: int) -> list[list[Field]
 
 
 def _addresses(node: NodeView) -> list[Field]:
-    if node.engine_info is None:
+    if node.telling is None:
         return [
             Field(
                 "HTTP address",
-                node.http_address or "unknown",
-                "accent" if node.http_address else "faint",
+                node.window or "unknown",
+                "accent" if node.window else "faint",
             ),
             Field("gossip address", node.gossip or "unknown", "" if node.gossip else "faint"),
         ]
-    known = dict.fromkeys(
-        a for a in (node.http_address, node.gossip) if a not in ("", UNKNOWN_ADDRESS)
-    )
+    known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
     first, *others = known or ["unknown"]
     return [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
 
@@ -186,7 +184,7 @@ def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:
     parts: list[str] = []
     if node.started_at and is_live(node, scene.now) and reports(scene.view, "uptime"):
         parts.append(f"uptime {age(scene.now - node.started_at)}")
-    if node.engine_info is None:
+    if node.telling is None:
         parts.append(f"incarnation {node.incarnation}")
     elif node.incarnation:
         parts.append(f"rejoined {node.incarnation}×")

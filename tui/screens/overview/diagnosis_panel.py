@@ -45,7 +45,7 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
     """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
     omitted if one of the adapter's alarms already explains it.
     """
-    troubles = scene.view.findings
+    troubles = scene.view.troubles
     explained = {name for each in troubles if each.alarm for name in each.nodes}
     alarms = [
         finding for finding in findings(scene.view, scene.now)
@@ -178,7 +178,7 @@ def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: 
 
 def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_DiagnosisRow]:
     view = scene.view
-    for finding in (*alarms, *(notice for notice in view.findings if not notice.alarm)):
+    for finding in (*alarms, *(notice for notice in view.troubles if not notice.alarm)):
         yield from _finding_rows(scene, finding, width)
     for check in view.observed.skipped_checks:
         mark = (f"{SETS[scene.glyphs].silent} ", "warn")

@@ -156,7 +156,7 @@ def _single_master_claim(scene: Scene) -> MeasuredClaim | None:
     """Report whether two nodes ever acted as master at the same time. Return None for architectures
     that don't elect a master.
     """
-    kind, reigns = architecture_of(scene.view), scene.view.masters.terms
+    kind, reigns = architecture_of(scene.view), scene.view.court.terms
     if kind not in ("failover", "majority") or not reigns:
         return None
     terms = counted(len({reign.term for reign in reigns}), "term")
@@ -178,7 +178,7 @@ def _no_discarded_writes_claim(scene: Scene) -> MeasuredClaim | None:
     """
     if architecture_of(scene.view) != "failover":
         return None
-    count = sum(discard.count for discard in scene.view.masters.discards)
+    count = sum(discard.count for discard in scene.view.court.discards)
     figure = f"{counted(count, 'write')} discarded"
     return MeasuredClaim("no" if count else "yes", "No acked write discarded", figure, figure)
 

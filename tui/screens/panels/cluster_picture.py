@@ -490,7 +490,7 @@ def _connected_node_pairs(scene: Scene, state: RingState) -> tuple[tuple[str, st
     nodes, membership = scene.view.nodes, state.membership
     side_of = {name: index for index, side in enumerate(membership.network_groups) for name in side}
     if has_masters(scene):
-        pairs = [(name, nodes[name].followed_master.master) for name in membership.observers]
+        pairs = [(name, nodes[name].rule.master) for name in membership.observers]
         pairs = [pair for pair in pairs if state.conditions.get(pair[1], "down") != "down"]
     elif state.has_ring:
         return ()
@@ -502,7 +502,7 @@ def _connected_node_pairs(scene: Scene, state: RingState) -> tuple[tuple[str, st
             """
             if not is_live(nodes[observer], scene.now):
                 return None
-            belief = nodes[observer].opinions.get(subject)
+            belief = nodes[observer].beliefs.get(subject)
             return belief is not None and belief.state is MemberState.ALIVE
 
         names = [name for name in state.states if name in nodes]

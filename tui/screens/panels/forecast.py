@@ -140,12 +140,12 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
     writes.
     """
     for node in view.nodes.values():
-        if is_live(node, now) and node.receiving and node.name not in nodes_not_replicating(view):
+        if is_live(node, now) and node.filling and node.name not in nodes_not_replicating(view):
             obstacle = node.waiting_on, refuses_writes(node, now)
             filling.setdefault(obstacle, []).append(node)
     for (reason, refused), nodes in filling.items():
         verb = "copies" if len(nodes) == 1 else "copy"
-        count = counted(sum(node.receiving for node in nodes), "more partition")
+        count = counted(sum(node.filling for node in nodes), "more partition")
         event = f"{joined([node.name for node in nodes])} {verb} {count}{f': {reason}' if reason else ''}"
         due.append(
             (now + _UNSCHEDULED_US, Forecast(WRITABLE, event))
@@ -160,7 +160,7 @@ def _network_fault_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
     """Return forecast entries for injected packet loss and delays. These faults last until an
     operator stops them.
     """
-    faults = scene.view.incident_log.lives.faults
+    faults = scene.view.casebook.lives.faults
     late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_order)
     lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_order)
     due: list[Forecast] = []
@@ -202,7 +202,7 @@ def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
     view, now = scene.view, scene.now
     if traits_of(view.nodes).fixed_owners:
         return []
-    start = {name: trouble.code for trouble in view.findings for name in trouble.must_start}
+    start = {name: trouble.code for trouble in view.troubles for name in trouble.must_start}
     table = common_ring(view.nodes, now)
     result = "its slots are served again, from" if table and table.slots else "it rejoins with"
     due = [
@@ -214,7 +214,7 @@ def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
             ),
         )
         for name, code in sorted(start.items())
-        if not any(trouble.outlook and name in trouble.must_start for trouble in view.findings)
+        if not any(trouble.outlook and name in trouble.must_start for trouble in view.troubles)
     ]
     for incident in view.incidents:
         promoted = incident.stage("promoted")
@@ -225,7 +225,7 @@ def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
             and incident.subject not in start
         ):
             due.append((now, Forecast("now", f"a replica of {incident.subject} is elected")))
-    refused = {n for t in view.findings if t.code == "queries-refused" for n in t.nodes}
+    refused = {n for t in view.troubles if t.code == "queries-refused" for n in t.nodes}
     due += [
         (now, Forecast("once detected", f"a replica of {name} is elected"))
         for name, node in view.nodes.items()
@@ -243,7 +243,7 @@ def _beliefs(scene: Scene, membership: Agreement, name: NodeId) -> dict[NodeId, 
     until the node refutes them.
     """
     beliefs = {
-        n: scene.view.nodes[n].opinions.get(name)
+        n: scene.view.nodes[n].beliefs.get(name)
         for n in membership.suspicions.get(name, membership.observers)
     }
     return {n: belief for n, belief in beliefs.items() if belief is not None}
@@ -329,7 +329,7 @@ def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> boo
     node = scene.view.nodes[observer]
     members = node.ring.members if node.ring is not None else ()
     side = next((side for side in membership.network_groups if observer in side), None)
-    alive = {n for n, belief in node.opinions.items() if belief.state is MemberState.ALIVE} | {
+    alive = {n for n, belief in node.beliefs.items() if belief.state is MemberState.ALIVE} | {
         observer
     }
     here = [n for n in members if n in alive and (side is None or n in side)]

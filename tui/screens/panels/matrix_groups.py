@@ -134,7 +134,7 @@ def _worst_state(
     """
     states: set[MemberState] = set()
     for observer in observers:
-        beliefs = scene.view.nodes[observer].opinions
+        beliefs = scene.view.nodes[observer].beliefs
         for name in members:
             belief = beliefs.get(name)
             if belief is not None:

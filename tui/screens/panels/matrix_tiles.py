@@ -144,7 +144,7 @@ def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledT
         (glyphs.suspect, "suspect", "suspect"),
         (glyphs.dead, "dead", "dead"),
     ]
-    beliefs = (belief for name in membership.observers for belief in nodes[name].opinions.values())
+    beliefs = (belief for name in membership.observers for belief in nodes[name].beliefs.values())
     if not has_suspect_state(scene.view) and all(b.state != MemberState.SUSPECT for b in beliefs):
         del entries[1]
     if any(s.dissent for name in membership.observers for s in membership.seen_by(name).values()):
@@ -152,7 +152,7 @@ def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledT
         entries.append((glyphs.differs, "warn", f"differs from {reference}"))
     if tiled and len(membership.observers) < len(nodes):
         entries.append((glyphs.silent, "faint", "no report"))
-    rows = [nodes[name].opinions for name in membership.observers]
+    rows = [nodes[name].beliefs for name in membership.observers]
     if any(len(row) < len(nodes) - 1 for row in rows):
         entries.append((glyphs.joining, "joining", "unknown"))
     if any(membership.state(name) is MemberState.LEFT for name in nodes):
@@ -224,7 +224,7 @@ def _tile(scene: Scene, node: NodeView, other: NodeId, membership: Agreement) ->
         symbol = glyphs.left if has_left(node, membership) else glyphs.silent
         return _Tile((symbol,), "faint", "bar.bg")
     odd = disagrees_with_majority(node, membership.seen_by(node.name)[other])
-    belief = node.opinions.get(other)
+    belief = node.beliefs.get(other)
     if belief is None:
         return _Tile((f"{glyphs.joining} unknown", glyphs.joining), "joining", "bar.bg", 0, odd)
     symbol, role = state_glyph(glyphs, belief.state)

@@ -77,7 +77,7 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
     labels = {name: short.get(name) or _truncate_start(name, name_width) for name in view.nodes}
     replicas = replicas_per_member(ring) if ring and partitioned else {}
     has_masters = architecture_of(view) != "masterless" or any(
-        node.followed_master.leads or node.followed_master.master for node in view.nodes.values()
+        node.rule.leads or node.rule.master for node in view.nodes.values()
     )
     longest = max(map(text_width, labels.values()), default=0)
     return Members(scene, membership, states, replicas, labels, longest, has_masters)
@@ -96,7 +96,7 @@ def followed_master_cell(scene: Scene, node: NodeView) -> tuple[str, str]:
         return "–" if node.process == "gone" else text, "faint"
     return (
         text,
-        "crown" if node.followed_master.leads else "" if node.followed_master.master else "bad",
+        "crown" if node.rule.leads else "" if node.rule.master else "bad",
     )
 
 
@@ -165,7 +165,7 @@ def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeV
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     marks: StyledText = [(indent, "")] if indent else []
     for heading, (name, observer) in zip(headings, members.scene.view.nodes.items(), strict=True):
-        belief = observer.opinions.get(node.name)
+        belief = observer.beliefs.get(node.name)
         if name == node.name or has_left(observer, membership):
             mark = "·", "faint"
         elif name not in membership.observers:
@@ -213,9 +213,7 @@ def _make_count_formatter(value: Callable[[NodeView], int], role: str) -> Callab
 
 def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
     view, now = members.scene.view, members.scene.now
-    heard = [
-        view.nodes[name].last_contact.get(node.name, 0) for name in members.membership.observers
-    ]
+    heard = [view.nodes[name].heard.get(node.name, 0) for name in members.membership.observers]
     last = node.reported_at if len(view.nodes) == 1 else max(heard, default=0)
     # The nodes of an external system can contact each other much less often.
     late = last and now - last > LATE_US and engine_info(view) is None
@@ -372,7 +370,7 @@ def _paint_master_terms(
     start = scene.now - span_us
     axis = TimeAxis(0, box.width, start, span_us)
     columns: dict[NodeId, set[int]] = {}
-    for term in scene.view.masters.terms:
+    for term in scene.view.court.terms:
         end = term.ended or scene.now
         if end > start:
             covered = range(axis.column(term.began), axis.column(end) + 1)
@@ -395,7 +393,7 @@ def node_details(scene: Scene, node: NodeView) -> list[str]:
         if reports(scene.view, "operations") and (rate := _rate(scene, node)):
             details.append(f"{rate} ops/s")
     if node.gossip not in ("", UNKNOWN_ADDRESS) and (
-        node.engine_info is None or not node.engine_info.metrics
+        node.telling is None or not node.telling.metrics
     ):
         details.append(node.gossip)
     return details

@@ -49,7 +49,7 @@ def _role(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str]
     node, word = scene.view.nodes.get(name), master_term(scene)
     if node is None or not is_live(node, scene.now):
         return ["not reporting"], "faint"
-    rule = node.followed_master
+    rule = node.rule
     if not rule.leads and not rule.master:
         return [f"has no {word}", f"no {word}"], "bad"
     text = word if rule.leads else f"follows {labels.get(rule.master, rule.master)}"
@@ -60,9 +60,7 @@ def _peers(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str
     node = scene.view.nodes.get(name)
     if node is None or not is_live(node, scene.now):
         return ["not reporting"], "faint"
-    beliefs = {
-        peer: b.state for peer, b in node.opinions.items() if b.state is not MemberState.LEFT
-    }
+    beliefs = {peer: b.state for peer, b in node.beliefs.items() if b.state is not MemberState.LEFT}
     lost = [NodeId(labels.get(p, p)) for p, state in beliefs.items() if state > MemberState.ALIVE]
     text = f"sees {len(beliefs) - len(lost)} of {counted(len(beliefs), 'peer')}"
     return ([f"{text}, not {joined(lost)}", text], "warn") if lost else ([text], "")

@@ -128,7 +128,7 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
 def _row(scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str) -> _Row:
     node, owned = scene.view.nodes.get(name), partitions_by_node(ring)[name]
     copied = owned - primary_partitions_by_node(ring)[name] if ring.led else frozenset[int]()
-    filling = frozenset(node.receiving_partitions if node else ())
+    filling = frozenset(node.filling_partitions if node else ())
     return _Row(name, label, state.conditions[name], name == scene.selected, owned, copied, filling)
 
 
@@ -142,7 +142,7 @@ def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, 
         entries += [("■", "band", "master"), (_replica_symbol(scene.glyphs), "band", "replica")]
     if grid.per_column > 1:
         entries.append((_PARTIAL, "band", "part of the column"))
-    if any(node.receiving_partitions for node in scene.view.nodes.values()):
+    if any(node.filling_partitions for node in scene.view.nodes.values()):
         entries.append((SETS[scene.glyphs].joining, "warn", "being transferred"))
     return [[(mark, role), (f" {text}", "muted")] for mark, role, text in entries]
 

@@ -83,9 +83,7 @@ def master_term(scene: Scene) -> str:
 
 def has_masters(scene: Scene) -> bool:
     return architecture_of(scene.view) != "masterless" or any(
-        node.followed_master.leads
-        or node.followed_master.master
-        or (node.ring is not None and node.ring.led)
+        node.rule.leads or node.rule.master or (node.ring is not None and node.ring.led)
         for node in scene.view.nodes.values()
     )
 

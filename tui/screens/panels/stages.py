@@ -176,7 +176,7 @@ def incident_stage_names(scene: Scene, incident: Incident | None) -> tuple[Stage
     cluster can't report are left out.
     """
     engine, nodes = engine_info(scene.view), scene.view.nodes.values()
-    has_masters = engine is not None and any(node.followed_master.leads for node in nodes)
+    has_masters = engine is not None and any(node.rule.leads for node in nodes)
     names = incident.rows if incident is not None else MASTERED_STAGES if has_masters else STAGES
     if engine is None:
         return names
@@ -248,7 +248,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
         period = incident.subject, stage.began, stage.ended
         declared = _DECLARED.get(view.events, period, death_log_times) | declared
     if not all(name in declared for name in others):
-        opinions = view.incident_log.lives.observers(incident.subject)
+        opinions = view.casebook.lives.observers(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
             return stage
         if any(opinions[name].state is not DEAD for name in others):
@@ -277,7 +277,7 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     """
     if incident is None:
         return IncidentStage("promoted")
-    reigns, began = scene.view.masters.terms, incident.began
+    reigns, began = scene.view.court.terms, incident.began
     previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
@@ -456,9 +456,7 @@ _FAULT_LABELS: Final = {
 def _kept_responding(node: NodeView, incident: Incident) -> bool:
     """Return whether a polled node still responded after its peers had marked it as dead."""
     dead_at = incident.stage("dead").began
-    is_unbroken = (
-        not node.poll_failed_at or node.poll_failed_at < node.snapshot_at <= incident.began
-    )
+    is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
     return (
         bool(dead_at)
         and is_unbroken
@@ -473,6 +471,6 @@ def fault_label(scene: Scene, incident: Incident) -> str:
     """
     unknown = "{} found down" if found_silent(scene.view, incident) else "{} went silent"
     node = scene.view.nodes.get(incident.subject)
-    if node is not None and node.engine_info is not None and _kept_responding(node, incident):
+    if node is not None and node.telling is not None and _kept_responding(node, incident):
         unknown = "{} found cut off" if found_silent(scene.view, incident) else "{} cut off"
     return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)

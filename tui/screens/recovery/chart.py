@@ -144,7 +144,7 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     side = next((side for side in membership.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
     others = [name for name in membership.observers if name not in side]
-    beliefs = [scene.view.nodes[name].opinions.get(subject) for name in others]
+    beliefs = [scene.view.nodes[name].beliefs.get(subject) for name in others]
     if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
         return ""
     verb = "is" if len(same_side) == 1 else "are"
@@ -557,7 +557,7 @@ def _split_impact_metrics(
         return float(incident.began <= sample.at and (not healed or sample.at < healed))
 
     def count_masters(sample: ClusterSample) -> float:
-        reigns = scene.view.masters.terms
+        reigns = scene.view.court.terms
         return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
 
     if 2 * cut_off < replicas:

@@ -105,7 +105,7 @@ def paint_incident_panel(
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
-        needs_action = any(t.alarm and t.next_step for t in scene.view.findings)
+        needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
         strip, rest = inner.split_top(strip_rows)
         _paint_stage_row(frame, scene, strip, incident, stages, due, recovery)
         if running and running[0].detail and not due and not needs_action:

@@ -97,7 +97,7 @@ def _paint_share_bars(
     for y, name in enumerate(names, start=box.y):
         count, node = len(owned[name]), scene.view.nodes.get(name)
         down, selected = state.conditions[name] == "down", name == scene.selected
-        complete = max(0, count - (node.receiving if node is not None and not down else 0))
+        complete = max(0, count - (node.filling if node is not None and not down else 0))
         solid, expected = (
             round(room * n / most) for n in (complete, predicted_counts.get(name, count))
         )
@@ -168,13 +168,13 @@ def _replication_activity_notes(scene: Scene) -> list[Note]:
     hints, and any problems that an external system reports.
     """
     view = scene.view
-    notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.findings]
+    notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
     running = [node for node in view.nodes.values() if node.process != "gone"]
     stalled = nodes_not_replicating(view)
-    notes += [(_transfer(n), "warn") for n in running if n.receiving and n.name not in stalled]
+    notes += [(_transfer(n), "warn") for n in running if n.filling and n.name not in stalled]
     hints: dict[NodeId, list[tuple[NodeId, int, int]]] = {}
     for node in running:
-        if not view.findings:
+        if not view.troubles:
             notes += [
                 (f"{node.name} {display_label(k)}: {v}", "warn")
                 for k, v in node.extras
@@ -192,7 +192,7 @@ def _replication_activity_notes(scene: Scene) -> list[Note]:
 
 
 def _transfer(node: NodeView) -> str:
-    text = f"{node.name} is receiving {counted(node.receiving, 'partition')}"
+    text = f"{node.name} is receiving {counted(node.filling, 'partition')}"
     running: list[TransferRow] = [t for t in node.transfers.values() if t.state == "running"]
     if sources := sorted({row.source for row in running if row.source}):
         rate = sum(row.rate for row in running)

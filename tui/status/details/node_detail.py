@@ -122,7 +122,7 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
         tone, parts = (
             "bad",
             [
-                f"cannot write to its disk ({disk_cause(node.disk_error, node.disk_cause)})",
+                f"cannot write to its disk ({disk_cause(node.refusal, node.disk_cause)})",
                 *_activity_phrases(node, now),
             ],
         )
@@ -132,7 +132,7 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
         parts = _activity_phrases(node, now)
         if not parts:
             parts = _healthy_node_phrases(view, node, membership, now)
-        elif node.hints or node.receiving or node.drain is not None:
+        elif node.hints or node.filling or node.drain is not None:
             tone = "warn"
     short = f"{name} {_join_clauses(parts[:2])}"
     short = short if len(short) <= _SHORT_MAX else f"{name} {parts[0]}"
@@ -149,7 +149,7 @@ def _down_node_phrases(
     state = state_of(node, membership, now)
     if node.reported_at and not is_live(node, now):
         parts = [f"has not reported for {duration(now - node.reported_at)}"]
-    elif node.poll_failed_at and not node.reported_at:
+    elif node.silent_at and not node.reported_at:
         parts = ["has not responded to any poll"]
     else:
         parts = ["is running but isolated" if state.cut_off else "is not confirmed alive"]
@@ -170,9 +170,9 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
     parts: list[str] = []
     if node.drain is not None:
         parts.append("is drained" if node.drain.done else "is draining")
-    if node.receiving:
+    if node.filling:
         waiting = f" (waiting for {node.waiting_on})" if node.waiting_on else ""
-        parts.append(f"is receiving {counted(node.receiving, 'partition')}{waiting}")
+        parts.append(f"is receiving {counted(node.filling, 'partition')}{waiting}")
     if node.hints:
         stored = " and ".join(f"{counted(h.count, 'hint')} for {h.target}" for h in node.hints)
         if len(node.hints) > 2:
@@ -200,7 +200,7 @@ def _healthy_node_phrases(
         parts = ["is the only reporting node"]
     down = [
         name
-        for name, b in node.opinions.items()
+        for name, b in node.beliefs.items()
         if MemberState.SUSPECT <= b.state <= MemberState.DEAD
     ]
     if down:
@@ -317,7 +317,7 @@ def master_label_of(node: NodeView) -> str:
     """Return a short label for a node's master and term, such as "leads term 3", "n1 term 3",
     "n1" or "none".
     """
-    rule = node.followed_master
+    rule = node.rule
     term = f" term {rule.term}" if rule.term else ""
     if rule.leads:
         return f"leads{term}"

@@ -59,7 +59,7 @@ def run_health_checks(
     Alarms from an external system's adapter are included. Set `requests_fail` if a workload has
     measured failures, so that no alarm says that clients are still being served.
     """
-    reported = [finding for finding in view.findings if finding.alarm]
+    reported = [finding for finding in view.troubles if finding.alarm]
     own = _data_loss_alarms(view, now)
     if not membership.observers:
         return [*reported, *own, *([] if is_adapter_detached(view) else [_no_reports_alarm(view)])]
@@ -158,7 +158,7 @@ def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | No
 
 
 def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
-    unlinked = any(finding.code == "links-missing" for finding in view.findings)
+    unlinked = any(finding.code == "links-missing" for finding in view.troubles)
     if not membership.all and not membership.sides and not unlinked:
         dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
         subject = f"{joined(dissenters, len(dissenters))} {'disagrees' if len(dissenters) == 1 else 'disagree'}"
@@ -182,9 +182,7 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     live = [node for node in view.nodes.values() if is_live(node, now)]
     new = {name for node in live for name in node.new_disks}
     needed = max((node.write_quorum for node in live), default=0)
-    if len(new) < needed or not any(
-        node.unverified_partitions and node.name in new for node in live
-    ):
+    if len(new) < needed or not any(node.unproven and node.name in new for node in live):
         return ()  # Every write still exists on at least one other disk.
     return tuple(sorted(new, key=natural_order))
 
@@ -263,10 +261,10 @@ def unhealthy_members(view: ClusterView, now: int) -> dict[str, list[NodeId]]:
     """Group the unhealthy members by their state, which is one of `MEMBER_STATES`."""
     membership = agreement(view, now)
     by_state: dict[str, list[NodeId]] = {}
-    already_reported = {name for t in view.findings if t.code == "member-away" for name in t.nodes}
+    already_reported = {name for t in view.troubles if t.code == "member-away" for name in t.nodes}
     already_reported.update(nodes_with_failing_api(view, membership))
     # These nodes respond to polls, and only a connection between them is missing.
-    unlinked = {name for t in view.findings if t.code == "links-missing" for name in t.nodes}
+    unlinked = {name for t in view.troubles if t.code == "links-missing" for name in t.nodes}
     already_reported.update(n for n in unlinked if n in view.nodes and is_live(view.nodes[n], now))
     for name, node in view.nodes.items():
         state = state_of(node, membership, now)
@@ -282,7 +280,7 @@ def nodes_with_failing_api(view: ClusterView, membership: Agreement) -> list[Nod
     return [
         name
         for name, node in view.nodes.items()
-        if node.http_failure
+        if node.window_fails
         and membership.state(name) is MemberState.ALIVE
         and node.process not in ("gone", "paused")
     ]
@@ -298,7 +296,7 @@ def failing_apis_text(view: ClusterView, names: list[NodeId], limit: int = 5) ->
 
 def _api_failure(view: ClusterView, names: list[NodeId], limit: int = 5) -> tuple[str, str]:
     """Return the impact and the cause of failing HTTP APIs."""
-    failures = {view.nodes[name].http_failure for name in names}
+    failures = {view.nodes[name].window_fails for name in names}
     if len(names) == 1:
         return (
             f"{names[0]} is not serving clients",
@@ -345,7 +343,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     """
     nodes, counts = view.nodes, partitions_by_replica_count(view.nodes, membership, now)
     ring = common_ring(nodes, now)
-    if not membership.observers or all(nodes[name].unpartitioned for name in membership.observers):
+    if not membership.observers or all(nodes[name].ringless for name in membership.observers):
         return None  # A cluster without a ring needs no owners.
     reads = max(nodes[name].read_quorum for name in membership.observers)
     writes = max(nodes[name].write_quorum for name in membership.observers)
@@ -374,7 +372,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
         reachable = "1 is" if largest_group == 1 else f"{largest_group} are"
         cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
         return _too_few_owners_alarm(f"{operation}s-refused", text, cause)
-    copying = not membership.network_groups and any(nodes[name].receiving_partitions for name in up)
+    copying = not membership.network_groups and any(nodes[name].filling_partitions for name in up)
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
         return None
@@ -459,7 +457,7 @@ def _count_unreadable_partitions(
     An owner that is still receiving a partition doesn't count towards the read quorum. Fallback
     nodes replace only owners that are down.
     """
-    copying = {name: frozenset(view.nodes[name].receiving_partitions) for name in up}
+    copying = {name: frozenset(view.nodes[name].filling_partitions) for name in up}
     overdue = {
         name for name in up
         if view.nodes[name].started_at < now - COPYING_US or refuses_writes(view.nodes[name], now)
@@ -484,14 +482,14 @@ def _format_key_share(partitions: int, total: int) -> str:
 def _has_agreed_master(view: ClusterView, now: int) -> bool:
     """Return whether exactly one node acts as master and all live nodes follow it."""
     acting = leaders(view, now)
-    masters = {n.followed_master.master for n in view.nodes.values() if is_live(n, now)}
+    masters = {n.rule.master for n in view.nodes.values() if is_live(n, now)}
     return len(acting) == 1 and masters == set(acting)
 
 
 def _no_reports_alarm(view: ClusterView) -> Finding:
     """Return the alarm for a cluster without reports, with the latest polling error as its cause."""
     alarm = Finding("nobody-reports", "no node is reporting", subcode="no-reports")
-    last = max(view.nodes.values(), key=lambda node: node.poll_failed_at, default=None)
+    last = max(view.nodes.values(), key=lambda node: node.silent_at, default=None)
     if last is None or not last.poll_error:
         return alarm
     steps = {"refused": "start the nodes", "auth": "check the user name and the password"}

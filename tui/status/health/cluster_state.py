@@ -48,7 +48,7 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
     if assessment.tone == "good":
         stages = (stage for each in view.observed.recoveries for stage in each.stages)
         return "RECOVERING" if any(stage.state == "running" for stage in stages) else "HEALTHY"
-    reported = [finding for finding in view.findings if finding.alarm]
+    reported = [finding for finding in view.troubles if finding.alarm]
     codes = {finding.code for finding in reported}
     traits = traits_of(view.nodes)
     if any(finding.subcode in traits.split_subcodes for finding in reported):

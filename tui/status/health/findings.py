@@ -136,7 +136,7 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     restated = {finding_key(finding): finding for finding in line if finding.alarm}
     case = case._replace(alarms=[restated.get(finding_key(finding), finding) for finding in alarms])
     extra = [*_summary_only_findings(case), *skipped]
-    notices = (finding for finding in (*line, *extra, *view.findings) if not finding.alarm)
+    notices = (finding for finding in (*line, *extra, *view.troubles) if not finding.alarm)
     return Assessment(
         findings=(*case.alarms, *dict.fromkeys(notices)),
         tone=tone,
@@ -156,7 +156,7 @@ def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _
     """Add an external system's findings to the status line: alarms at the start, and notices after
     the main message.
     """
-    reported = context.view.findings
+    reported = context.view.troubles
     # The statement about silent nodes already covers nodes that are out of reach.
     notices = [
         t
@@ -178,7 +178,7 @@ def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _
 def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft:
     """Add the findings about unavailable rooms and rejected requests to the draft status line."""
     view, now = context.view, context.now
-    own = [finding for finding in context.alarms if finding not in view.findings]
+    own = [finding for finding in context.alarms if finding not in view.troubles]
     tone, before = add_room_findings(view, now, draft.tone, draft.line)
     tone, line = add_refusals(view, now, tone, before, own)
     draft = _Draft(tone, line, max(draft.lead, int(line[:1] != before[:1])))
@@ -252,10 +252,10 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     explains the command's exit status.
     """
     view, membership = context.view, context.membership
-    extra = [t for t in view.findings if t.alarm or t.code in _IMPORTANT_NOTICES]
+    extra = [t for t in view.troubles if t.alarm or t.code in _IMPORTANT_NOTICES]
     if not membership.observers or view.sample is not None:
         return extra
-    own = [finding for finding in context.alarms if finding not in view.findings]
+    own = [finding for finding in context.alarms if finding not in view.troubles]
     extra += [
         finding for finding in own if finding.subcode in CAUSES and finding.subcode != "voters-down"
     ]
@@ -284,7 +284,7 @@ def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
 
 def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
     outdated = nodes_with_minority_table(view, membership)
-    if not outdated or view.findings:
+    if not outdated or view.troubles:
         return None
     text = f"{joined(outdated)} {'has' if len(outdated) == 1 else 'have'} a different slot table"
     return statement("tables-differ", text, nodes=outdated)

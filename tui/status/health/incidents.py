@@ -52,7 +52,7 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
         node.name: sum(row.state == "cancelled" for row in node.transfers.values())
         for node in nodes
     }
-    remaining = {node.name: max(0, node.receiving - cancelled[node.name]) for node in nodes}
+    remaining = {node.name: max(0, node.filling - cancelled[node.name]) for node in nodes}
     texts: list[str] = []
     shorts: list[str] = []
     if total := sum(remaining.values()):
@@ -207,7 +207,7 @@ def found_silent(view: ClusterView, incident: Incident) -> bool:
     is_undated = abs(incident.began - first_poll_at(view)) <= FIRST_POLLS_US
     if is_undated and never_responded(view, incident.subject):
         return True
-    beliefs = [n.opinions.get(incident.subject) for n in view.nodes.values()]
+    beliefs = [n.beliefs.get(incident.subject) for n in view.nodes.values()]
     suspicions = [
         b
         for b in beliefs
@@ -224,9 +224,7 @@ def accusations(view: ClusterView, membership: Agreement) -> str:
     """Describe suspicions of running nodes, such as "n4 and n5 suspect n1; n1 considers n3 dead"."""
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
     for name, accusers in membership.suspicions.items():
-        dead = tuple(
-            n for n in accusers if view.nodes[n].opinions[name].state > MemberState.SUSPECT
-        )
+        dead = tuple(n for n in accusers if view.nodes[n].beliefs[name].state > MemberState.SUSPECT)
         for verb, group in (
             ("suspect", tuple(n for n in accusers if n not in dead)),
             ("consider", dead),
@@ -313,7 +311,7 @@ def _first_split_incident(
 
 
 def _peers(view: ClusterView, membership: Agreement, name: NodeId) -> list[NodeId]:
-    return [n for n in membership.observers if n != name and name in view.nodes[n].opinions]
+    return [n for n in membership.observers if n != name and name in view.nodes[n].beliefs]
 
 
 def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
@@ -323,7 +321,7 @@ def _count_peers(view: ClusterView, peers: list[NodeId]) -> str:
 def _peers_with_state(
     view: ClusterView, peers: list[NodeId], name: NodeId, min_state: MemberState
 ) -> list[NodeId]:
-    beliefs = {n: view.nodes[n].opinions[name] for n in peers}
+    beliefs = {n: view.nodes[n].beliefs[name] for n in peers}
     return [n for n, b in beliefs.items() if min_state <= b.state <= MemberState.REMOVED]
 
 
@@ -383,7 +381,7 @@ def _describe_dead_node(
     marked_dead = _peers_with_state(view, peers, name, MemberState.DEAD)
     unaware = [n for n in peers if n not in marked_dead]
     failure = describe_node_failure(view, now, incident)
-    beliefs = [view.nodes[n].opinions[name] for n in unaware]
+    beliefs = [view.nodes[n].beliefs[name] for n in unaware]
     since = incident.stage("dead").began
     again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
     if again:
@@ -485,8 +483,8 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
         epoch = node.epoch if node is not None and restarted else incident.epoch
         seeing = [
             n for n in peers
-            if view.nodes[n].opinions[name].state is MemberState.ALIVE
-            and view.nodes[n].opinions[name].epoch >= epoch
+            if view.nodes[n].beliefs[name].state is MemberState.ALIVE
+            and view.nodes[n].beliefs[name].epoch >= epoch
         ]  # fmt: skip
         late = [n for n in peers if n not in seeing]
         progress = f"{len(seeing)} of {_count_peers(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"

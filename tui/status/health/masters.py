@@ -68,7 +68,7 @@ def master_clauses(
     split = sides(view, now)
     discarded = _describe_discarded_writes(situation)
     has_fixed_master = kind in ("single", "primary")
-    if not situation.masters and not view.masters.terms and not has_fixed_master and not split:
+    if not situation.masters and not view.court.terms and not has_fixed_master and not split:
         not_elected = statement(
             "master-missing",
             f"{counted(len(situation.live), 'node is', 'nodes are')} alive, but no master is elected yet",
@@ -86,9 +86,7 @@ def master_clauses(
     if discarded:
         return "bad" if kind == "failover" else "warn", [*discarded, _describe_leader(situation)]
     without_master = [
-        n
-        for n in situation.live
-        if n not in situation.masters and not view.nodes[n].followed_master.master
+        n for n in situation.live if n not in situation.masters and not view.nodes[n].rule.master
     ]
     if without_master:
         short = f"{with_verb(without_master, 'has', 'have')} no master"
@@ -116,7 +114,7 @@ def describe_master_agreement(view: ClusterView, now: int, membership: Agreement
         return None
     master = masters[0]
     following = 1 + len(followers(view, now, master))
-    term = view.nodes[master].followed_master.term
+    term = view.nodes[master].rule.term
     master_label = f"master {master}" + (f" (term {term})" if term else "")
     if following == len(live):
         return statement(
@@ -184,8 +182,8 @@ def _describe_several_masters(situation: _MasterContext) -> Finding:
     age = f" for {duration(situation.now - max(since))}" if all(since) else ""
     count_text = "Two" if len(masters) == 2 else f"{len(masters)}"
     if situation.kind == "majority":
-        top = max(masters, key=lambda name: view.nodes[name].followed_master.term)
-        term = view.nodes[top].followed_master.term
+        top = max(masters, key=lambda name: view.nodes[name].rule.term)
+        term = view.nodes[top].rule.term
         text = (
             f"{joined(masters)} have claimed to be master{age}; only {top} (term {term}) can commit"
         )
@@ -258,7 +256,7 @@ def _describe_split(situation: _MasterContext, groups: Sequence[Sequence[NodeId]
         )
     for group in with_master:
         master = next(n for n in group if n in situation.masters)
-        term = view.nodes[master].followed_master.term
+        term = view.nodes[master].rule.term
         led = [n for n in group if n != master]
         text = f"{master} leads {joined(led, 8)}" if led else f"{master} has no followers"
         text += f" (term {term})" if term else ""
@@ -319,9 +317,7 @@ def _describe_missing_master(situation: _MasterContext) -> list[Finding]:
 
 
 def _configured_master(situation: _MasterContext) -> NodeId:
-    masters = (
-        n.followed_master.master for n in situation.view.nodes.values() if n.followed_master.master
-    )
+    masters = (n.rule.master for n in situation.view.nodes.values() if n.rule.master)
     return next(masters, NodeId("the master"))
 
 
@@ -349,7 +345,7 @@ def _describe_write_results(situation: _MasterContext, since: int) -> Finding | 
     began after `since` count.
     """
     after = max(since, situation.now - WRITE_RESULTS_US)
-    tallies = [tally for tally in situation.view.masters.operation_counts if tally.began >= after]
+    tallies = [tally for tally in situation.view.court.operation_counts if tally.began >= after]
     tried = sum(tally.tried for tally in tallies)
     if tried < MIN_WRITE_RESULTS:
         return None
@@ -362,7 +358,7 @@ def _describe_write_results(situation: _MasterContext, since: int) -> Finding | 
 
 
 def _describe_discarded_writes(situation: _MasterContext) -> list[Finding]:
-    recent = [d for d in situation.view.masters.discards if situation.now - d.at < RECENT_CHANGE_US]
+    recent = [d for d in situation.view.court.discards if situation.now - d.at < RECENT_CHANGE_US]
     if not recent:
         return []
     by_master: dict[NodeId, list[DiscardedWrites]] = {}
@@ -392,7 +388,7 @@ def _describe_discarded_writes(situation: _MasterContext) -> list[Finding]:
 
 def _describe_leader(situation: _MasterContext) -> Finding:
     master = situation.masters[0]
-    term = situation.view.nodes[master].followed_master.term
+    term = situation.view.nodes[master].rule.term
     count = len(followers(situation.view, situation.now, master))
     text = f"{master} leads {counted(count, 'follower')}"
     text += f" (term {term})" if term else ""
@@ -409,13 +405,13 @@ def _describe_master_change(situation: _MasterContext) -> tuple[Tone, list[Findi
         return None
     if last.ended - last.began < FOUNDING_US:
         return None
-    term = situation.view.nodes[master].followed_master.term
+    term = situation.view.nodes[master].rule.term
     gap = began - last.ended
     text = f"{master} became master {duration(situation.now - began)} ago (term {term})"
     since = (
         f"{duration(gap)} after {last.node}" if gap > 0 else f"while {last.node} was still master"
     )
-    between = [t for t in situation.view.masters.operation_counts if last.ended < t.at <= began]
+    between = [t for t in situation.view.court.operation_counts if last.ended < t.at <= began]
     failed = sum(t.tried - t.succeeded for t in between)
     cost = f"; {counted(failed, 'write')} failed meanwhile" if failed else ""
     following = 1 + len(followers(situation.view, situation.now, master))

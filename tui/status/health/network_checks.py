@@ -85,15 +85,13 @@ def _describe_paths(paths: list[_ReportedPathProblem], limit: int) -> str:
 def _lacks_quorum(node: NodeView, paths: list[_ReportedPathProblem]) -> bool:
     """Return whether the blocked paths leave the node without its master or without a quorum."""
     blocked = {path.problem.peer for path in paths if path.node == node.name}
-    running = {
-        name for name, belief in node.opinions.items() if belief.state <= MemberState.SUSPECT
-    }
+    running = {name for name, belief in node.beliefs.items() if belief.state <= MemberState.SUSPECT}
     reachable = (running - blocked) | {node.name}
     if node.architecture == "masterless":
         return len(reachable) < max(node.read_quorum, node.write_quorum)
-    if node.followed_master.leads and node.voting is not None:
+    if node.rule.leads and node.voting is not None:
         return 2 * len(reachable.intersection(node.voting.founders)) <= len(node.voting.founders)
-    return node.followed_master.master not in reachable
+    return node.rule.master not in reachable
 
 
 def _tcp_blocked_alarm(view: ClusterView, paths: list[_ReportedPathProblem]) -> Finding:

@@ -42,7 +42,7 @@ class SuccessRate(NamedTuple):
 
 def success_rate_if_low(view: ClusterView, now: int) -> SuccessRate | None:
     """Return the workload's success rate if it has been persistently too low, or else None."""
-    tallies = view.masters.operation_counts
+    tallies = view.court.operation_counts
     if not tallies or now - tallies[-1].at > STALE_US:
         return None
     until = tallies[-1].at
@@ -67,7 +67,7 @@ def current_success_rate(view: ClusterView) -> SuccessRate | None:
     """Return the success rate of the workload's operations in the last second, or None if no
     operation finished.
     """
-    tallies = view.masters.operation_counts
+    tallies = view.court.operation_counts
     current = [tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US]
     share = SuccessRate(sum(t.tried for t in current), sum(t.succeeded for t in current))
     return share if share.tried else None
@@ -94,7 +94,7 @@ def add_refusals(
             else (tone, [*failed, *line])
         )
     names = [node.name for node in refusing]
-    cause = disk_cause(refusing[0].disk_error, refusing[0].disk_cause)
+    cause = disk_cause(refusing[0].refusal, refusing[0].disk_cause)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or lacks_writable_disk_quorum(view, now, names):
         disks = disks_reject_phrase(names)

@@ -41,9 +41,9 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     ring_members = () if ring is None else ring.members
     if outside := [n.name for n in present if n.drain is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
-    if copying := [n for n in present if n.receiving]:
+    if copying := [n for n in present if n.filling]:
         names = [n.name for n in copying]
-        partitions = counted(sum(n.receiving for n in copying), "partition")
+        partitions = counted(sum(n.filling for n in copying), "partition")
         return f"{with_verb(names, 'is', 'are')} still copying {partitions}."
     return ""
 
@@ -68,4 +68,4 @@ def _pending_transfer_text(view: ClusterView) -> str:
                 return f"{recovery.subject} is still recovering ({stage.label})."
     if behind := sorted({link.target for link in view.observed.links if link.hints}):
         return f"Hints for {joined(behind)} are still pending."
-    return next((f"{each.impact}." for each in view.findings if each.code == "slots-moving"), "")
+    return next((f"{each.impact}." for each in view.troubles if each.code == "slots-moving"), "")

@@ -53,7 +53,7 @@ def describe_silent_nodes(
 def _describe_silent_external(
     view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
-    unreachable = [t for t in view.findings if t.code == OUT_OF_REACH]
+    unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
         text = _describe_reported_members(membership, silent)  # The adapter's notice follows.
         return "good", statement("node-silent", text, subcode="booting", nodes=silent)
@@ -83,7 +83,7 @@ def _describe_silent_external(
         return "warn", statement(
             "node-silent", f"{text}; {rest}", text, subcode=subcode, nodes=refusing
         )
-    lives = view.incident_log.lives
+    lives = view.casebook.lives
     lost = [name for name in silent if not lives.node(name).reachable]
     if lost and all(view.nodes[name].poll_failure == "auth" for name in lost):
         text = f"{with_verb(lost, 'rejects', 'reject')} the credentials"
@@ -142,10 +142,10 @@ def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
 
     A node of an external system is described as disconnected unless it is a master.
     """
-    if engine_info(view) is None or view.nodes[name].followed_master.leads:
+    if engine_info(view) is None or view.nodes[name].rule.leads:
         return statement("lone-node", f"{name} is the only node", nodes=[name])
     text = f"{name} is not connected to any node"
-    if any(finding.code == "was-connected" for finding in view.findings):
+    if any(finding.code == "was-connected" for finding in view.troubles):
         return statement("lone-node", text, subcode="was-connected", nodes=[name])
     return statement(
         "lone-node",

@@ -91,7 +91,7 @@ class VerdictContext(NamedTuple):
 
     def alarm(self, subcode: str) -> Finding | None:
         """Return the alarm with this subcode, if one of the common health checks raised it."""
-        own = (finding for finding in self.alarms if finding not in self.view.findings)
+        own = (finding for finding in self.alarms if finding not in self.view.troubles)
         return next((finding for finding in own if finding.subcode == subcode), None)
 
 
@@ -106,7 +106,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         return "warn", [unconnected]
     if secret := context.alarm("secrets-differ") or lone_node_secret_mismatch(view, now):
         return "bad" if len(view.nodes) > 1 else "warn", [secret]
-    unlinked = {name for t in view.findings if t.code == LINKS_MISSING for name in t.nodes}
+    unlinked = {name for t in view.troubles if t.code == LINKS_MISSING for name in t.nodes}
     if not unlinked and (forming := describe_startup(context)):
         late = describe_absent(context)
         return ("warn", present(late, describe_replicas(context))) if late else ("plain", [forming])
@@ -121,7 +121,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
     # The adapter reports members that never responded. No node has declared them dead.
     absent = {
         name
-        for trouble in view.findings
+        for trouble in view.troubles
         if trouble.code == "member-away"
         for name in trouble.nodes
         if name in view.nodes and not view.nodes[name].reported_at
@@ -190,7 +190,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     In an external system only reachable nodes count, because an unreachable one might not be new.
     """
     known = context.view.nodes.values()
-    left = {s for n in known for s, b in n.opinions.items() if b.state is MemberState.LEFT}
+    left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
     nodes = [
         n for n in known
         if not n.departed and n.process != "gone" and n.name not in left
@@ -205,7 +205,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     met = [
         n for n in nodes
         if is_live(n, context.now) and (len(nodes) == 1 or any(
-            b.state is MemberState.ALIVE for b in n.opinions.values()))
+            b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
     rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_minority_table(
         context.view, context.membership
@@ -236,7 +236,7 @@ def _describe_join_progress(
             nodes=missing,
         )
     has_unknown_peers = any(
-        other.name != n.name and other.name not in n.opinions for n in connected for other in nodes
+        other.name != n.name and other.name not in n.beliefs for n in connected for other in nodes
     )
     if not context.membership.all and not has_unknown_peers:
         return None
@@ -290,7 +290,7 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     """
     view, membership, now = context.view, context.membership, context.now
     last = view.incidents[-1] if view.incidents else None
-    filling = [node for node in view.nodes.values() if node.receiving and is_live(node, now)]
+    filling = [node for node in view.nodes.values() if node.filling and is_live(node, now)]
     silent = [
         n.name for n in view.nodes.values()
         if not is_live(n, now) and membership.state(n.name) is MemberState.ALIVE
@@ -356,7 +356,7 @@ def _is_latest_cluster_change(context: VerdictContext, last: Incident) -> bool:
     if not last.ended or not 0 <= context.now - last.ended < RECOVERED_US:
         return False
     live = [context.view.nodes[name] for name in context.membership.observers]
-    return all(b.since <= last.ended for n in live for b in n.opinions.values())
+    return all(b.since <= last.ended for n in live for b in n.beliefs.values())
 
 
 def _choose_incident_to_report(view: ClusterView, last: Incident) -> Incident:
@@ -451,7 +451,7 @@ def _describe_agreement(context: VerdictContext) -> Finding:
 
 def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:
     """Return whether any node's opinion of the named node changed within the last `FRESH_US`."""
-    beliefs = [n.opinions[name] for n in context.view.nodes.values() if name in n.opinions]
+    beliefs = [n.beliefs[name] for n in context.view.nodes.values() if name in n.beliefs]
     return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
@@ -463,7 +463,7 @@ def _ring_members(context: VerdictContext) -> list[NodeId]:
 
 def _describe_link_fault(context: VerdictContext) -> Finding | None:
     """Describe an injected network fault that has not yet caused any node to be suspected."""
-    faults = [f for f in context.view.incident_log.lives.faults if f.kind not in ("kill", "pause")]
+    faults = [f for f in context.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
     fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))

@@ -125,7 +125,7 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
     assessment = assess_health(view, now)
     form = _Format(" ", ".", width, brief=True, figures=FIGURES_MAX)
     first, *others = _dashboard_findings(assessment)
-    if traits_of(view.nodes).complete_findings and first in view.findings:
+    if traits_of(view.nodes).complete_findings and first in view.troubles:
         others = [f for f in others if f.code not in _STATES or not {*f.nodes} <= {*first.nodes}]
     parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
     after_first = replace(assessment, lead=max(1, assessment.lead))
@@ -195,7 +195,7 @@ def _render(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Pa
     """Format one message for the status line. A message from an external system's adapter also
     shows its age, and is shortened to fit the line.
     """
-    if finding not in view.findings:
+    if finding not in view.troubles:
         return _Part(
             finding, f"{short_text(finding) if form.brief else long_text(finding)}{form.end}"
         )
@@ -294,7 +294,7 @@ def _extra_summary_parts(
     for finding in assessment.extra:
         if any(part.finding == finding for part in parts) or _is_redundant(finding, parts):
             continue
-        if finding.subcode not in MEMBER_STATES or finding in view.findings:
+        if finding.subcode not in MEMBER_STATES or finding in view.troubles:
             parts.append(_render(view, now, finding, _WIDE))
             continue
         known = _mentioned_nodes(parts) | agreement(view, now).suspicions.keys()

@@ -69,7 +69,7 @@ def _classify_founders(view: ClusterView, membership: Agreement) -> _Electorate 
 
 
 def _has_master(view: ClusterView, membership: Agreement) -> bool:
-    return any(view.nodes[name].followed_master.leads for name in membership.observers)
+    return any(view.nodes[name].rule.leads for name in membership.observers)
 
 
 def _is_starting(view: ClusterView, names: tuple[NodeId, ...], now: int) -> bool:

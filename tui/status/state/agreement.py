@@ -181,7 +181,7 @@ def agreement(view: ClusterView, now: int) -> Agreement:
     """Compare the membership views of all nodes. The result is cached, because each frame needs it
     many times.
     """
-    return _AGREEMENT_CACHE.get(view, now, lambda: compare(view.nodes, now, view.incident_log))
+    return _AGREEMENT_CACHE.get(view, now, lambda: compare(view.nodes, now, view.casebook))
 
 
 def is_live(node: NodeView, now: int) -> bool:
@@ -222,7 +222,7 @@ def compare(
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in split if len(side) == 1)
-    apart = frozenset(name for name in isolated if nodes[name].engine_info is not None)
+    apart = frozenset(name for name in isolated if nodes[name].telling is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
     apart |= {n for n in observers if subjects[n].accusers and _lacks_failure_detection(nodes[n])}
     healed_at = last_heal_time(incident_log, now)
@@ -237,7 +237,7 @@ def compare(
 
 
 def _lacks_failure_detection(node: NodeView) -> bool:
-    return node.engine_info is not None and not node.engine_info.suspects
+    return node.telling is not None and not node.telling.suspects
 
 
 RECENT_REPORT_US: Final = 1_000_000
@@ -282,9 +282,9 @@ def suspicions_of_running_nodes(
     accusers_by_node: dict[NodeId, tuple[NodeId, ...]] = {}
     for name in observers:
         node = nodes[name]
-        if not subjects[name].accusers or node.engine_info is not None:
+        if not subjects[name].accusers or node.telling is not None:
             continue
-        beliefs = {other: nodes[other].opinions.get(name) for other in observers if other != name}
+        beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
         accusing = {
             other: b
             for other, b in beliefs.items()
@@ -314,7 +314,7 @@ def _groups_by_suspicion(
     """Return the groups of running nodes that suspect each other, largest first."""
     if not any(a in suspicions.get(b, ()) for a, by in suspicions.items() for b in by):
         return ()
-    cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers if nodes[name].opinions}
+    cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers if nodes[name].beliefs}
     for name, accusers in suspicions.items():
         for other in accusers:
             cut[other].add(name)
@@ -330,7 +330,7 @@ def groups_split_by_faults(
     external cluster.
     """
     cuts = [fault for fault in faults if fault.kind in ("partition", "isolate")]
-    if not cuts or any(nodes[name].engine_info is not None for name in observers):
+    if not cuts or any(nodes[name].telling is not None for name in observers):
         return ()
     cut: dict[NodeId, set[NodeId]] = {name: set() for name in observers}
     for fault in cuts:
@@ -374,7 +374,7 @@ def summarize_all_opinions(
     The work grows with the square of the cluster size, so the result is cached until a member list
     changes. Callers must not modify it.
     """
-    rows = [nodes[name].opinions for name in observers]
+    rows = [nodes[name].beliefs for name in observers]
     key = tuple(nodes), observers, tuple([nodes[name].started_at for name in observers])
     return _OPINIONS_CACHE.of(rows, key, lambda: _summarize_member_tables(nodes, observers, rows))
 
@@ -428,7 +428,7 @@ def summarize_opinions(
     The isolated observers in `isolated` are ignored when the newest opinion is determined.
     """
     others = tuple([other for other in observers if other != name])
-    beliefs = [nodes[other].opinions.get(name) for other in others]
+    beliefs = [nodes[other].beliefs.get(name) for other in others]
     return _summarize_opinions(name, nodes, others, beliefs, isolated)
 
 
@@ -468,7 +468,7 @@ def _summarize_opinions(
     # An observer can't be out of date for longer than its uptime. An isolated observer is out of
     # date only since its own opinion changed.
     stale_times = [
-        b.since if o in isolated and (b := nodes[o].opinions.get(name)) else nodes[o].started_at
+        b.since if o in isolated and (b := nodes[o].beliefs.get(name)) else nodes[o].started_at
         for o in late
     ]
     since = max(min(adoption_times), min(stale_times)) if late else 0
@@ -507,7 +507,7 @@ def disagrees_with_majority(node: NodeView, subject: OpinionsAboutNode) -> bool:
     """
     if node.name == subject.name or subject.majority is None:
         return False
-    belief = node.opinions.get(subject.name)
+    belief = node.beliefs.get(subject.name)
     if belief is None:
         return subject.majority.state < REMOVED
     return (belief.epoch, belief.state) != subject.majority
@@ -528,7 +528,7 @@ def find_split_sides(
     subjects: Mapping[NodeId, OpinionsAboutNode],
 ) -> tuple[tuple[NodeId, ...], ...]:
     """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
-    live = [name for name in observers if nodes[name].opinions]
+    live = [name for name in observers if nodes[name].beliefs]
     accused = [name for name in live if subjects[name].accusers]
     cut = {name: considered_dead_by(nodes, name, accused) for name in live}
     if not any(a in cut[b] for a in accused for b in cut[a]):
@@ -544,7 +544,7 @@ def considered_dead_by(
     If a peer has restarted since it was marked as dead, it is included only if it also considers
     the named node dead.
     """
-    beliefs = nodes[name].opinions
+    beliefs = nodes[name].beliefs
     return {
         other for other in others
         if (belief := beliefs.get(other)) is not None and DEAD <= belief.state <= REMOVED
@@ -556,7 +556,7 @@ def _considers_at_least(node: NodeView, other: NodeView, min_state: MemberState)
     """Return whether `node` considers `other` to be in the state `min_state` or worse, such as suspect
     or dead. Only opinions formed since `node` started count.
     """
-    belief = node.opinions.get(other.name)
+    belief = node.beliefs.get(other.name)
     return (
         belief is not None
         and min_state <= belief.state <= REMOVED

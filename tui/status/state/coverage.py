@@ -50,7 +50,7 @@ def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
 
 def serves(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node is believed to be serving requests."""
-    if node.process in ("gone", "paused") or node.unresponsive:
+    if node.process in ("gone", "paused") or node.mute:
         return False
     if node.name in membership.suspicions:
         return True
@@ -85,7 +85,7 @@ def _partition_counts_by_replicas(
         node = nodes.get(name)
         up.append(1 if node is not None and serves(node, membership) else 0)
         if node is not None and up[index]:
-            incoming = (p for p in node.receiving_partitions if p < len(ring.owners))
+            incoming = (p for p in node.filling_partitions if p < len(ring.owners))
             missing.update(p for p in incoming if index in ring.owners[p])
     if not missing:
         return _COUNTS_BY_RING.get(
@@ -127,7 +127,7 @@ def worst_replica_shortfall(
         least = next((have for have, count in enumerate(counts) if count), wanted)
         return ReplicaShortfall(counts[least], least, wanted) if least < wanted else None
     up = [(n := nodes.get(name)) is not None and serves(n, membership) for name in ring.members]
-    filling = [frozenset(nodes[n].receiving_partitions) if n in nodes else () for n in ring.members]
+    filling = [frozenset(nodes[n].filling_partitions) if n in nodes else () for n in ring.members]
     if all(up) and not any(filling) and all(ring.owners):
         return None
     lacking: Counter[tuple[int, int]] = Counter()
@@ -183,9 +183,9 @@ def _partition_counts_in_split(
 ) -> tuple[int, ...]:
     groups = serving_members_by_side(ring, nodes, membership)
     filling = {
-        index: frozenset(nodes[name].receiving_partitions)
+        index: frozenset(nodes[name].filling_partitions)
         for index, name in enumerate(ring.members)
-        if name in nodes and nodes[name].receiving_partitions
+        if name in nodes and nodes[name].filling_partitions
     }
     counts = [0] * (ring.replicas + 1)
     for partition, owners in enumerate(ring.owners):
@@ -222,7 +222,7 @@ nodes repeat the report while the cause lasts, but older releases report only in
 
 def refuses_writes(node: NodeView, now: int) -> bool:
     """Return whether a live node's disk rejects writes, so that the node can't acknowledge any."""
-    return node.disk_error_at > 0 and now - node.disk_error_at < REFUSING_US and is_live(node, now)
+    return node.refused_at > 0 and now - node.refused_at < REFUSING_US and is_live(node, now)
 
 
 MIN_SUCCESS_RATE: Final = 0.9
@@ -375,14 +375,14 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
         return NodeState("joining", subject.observers - len(subject.late), observer_count)
     if state is MemberState.ALIVE:
         suspicions = _count_credible_suspicions(subject, membership)
-        suspects = node.engine_info is None or node.engine_info.suspects
+        suspects = node.telling is None or node.telling.suspects
         if suspicions and (suspects or not is_live(node, now)):
             return NodeState("suspect", suspicions, observer_count)
         if node.process == "gone":
             label = "gone"
         elif node.process == "paused":
             label = "paused"
-        elif node.unresponsive or node.http_failure:
+        elif node.mute or node.window_fails:
             label = "silent"  # Clients can't reach the node, regardless of what its peers report.
         elif refuses_writes(node, now):
             # The node reports this itself, so no observers are counted.
@@ -417,7 +417,7 @@ def is_rejoining(node: NodeView, membership: Agreement) -> bool:
     """
     majority = membership.seen_by(node.name)[node.name].majority
     return (
-        node.engine_info is None
+        node.telling is None
         and node.name in membership.observers
         and node.name not in membership.suspicions
         and majority is not None

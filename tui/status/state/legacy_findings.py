@@ -32,7 +32,7 @@ _FAULT_RULES: Final = {
 
 def has_full_disk(node: NodeView) -> bool:
     """Return whether a node rejects writes because its disk is full."""
-    return node.disk_error.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
+    return node.refusal.startswith(_DISK_FULL) if node.disk_full is None else node.disk_full
 
 
 def disk_cause(error_text: str, reported_cause: str = "") -> str:

@@ -26,7 +26,7 @@ def architecture_of(view: ClusterView) -> ArchitectureName:
 
 
 def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
-    if not node.followed_master.leads or node.process == "gone" or node.departed:
+    if not node.rule.leads or node.process == "gone" or node.departed:
         return ""
     if is_live(node, now):
         return "acting"
@@ -37,24 +37,24 @@ def master_status_of(view: ClusterView, node: NodeView, now: int) -> Mastership:
 
 def leaders(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     """Return the live nodes that act as master."""
-    return tuple(n.name for n in view.nodes.values() if n.followed_master.leads and is_live(n, now))
+    return tuple(n.name for n in view.nodes.values() if n.rule.leads and is_live(n, now))
 
 
 def followers(view: ClusterView, now: int, master: NodeId) -> list[NodeId]:
     """Return the other live nodes that recognize `master` as their master."""
     return [
         n.name for n in view.nodes.values()
-        if n.name != master and n.followed_master.master == master and is_live(n, now)
+        if n.name != master and n.rule.master == master and is_live(n, now)
     ]  # fmt: skip
 
 
 def leading_since(view: ClusterView, name: NodeId) -> int:
     """Return the time at which a node's current term as master began, or 0 if it is unknown."""
-    span = find_open_span(view.masters.terms, name)
+    span = find_open_span(view.court.terms, name)
     return span.began if span is not None else 0
 
 
 def last_mastership(view: ClusterView) -> MasterSpan | None:
     """Return the most recently ended period in which a node was master, or None if there is none."""
-    ended_spans = [span for span in view.masters.terms if span.ended]
+    ended_spans = [span for span in view.court.terms if span.ended]
     return max(ended_spans, key=lambda span: span.ended, default=None)

@@ -44,7 +44,7 @@ def _opinion(
     if observer == name:
         newest = membership.subjects[name].newest
         return MemberOpinion(newest.epoch if newest else 0, MemberState.ALIVE)
-    belief = view.nodes[observer].opinions.get(name)
+    belief = view.nodes[observer].beliefs.get(name)
     if belief is None or belief.state >= MemberState.REMOVED:
         return None
     return MemberOpinion(belief.epoch, belief.state)
@@ -55,6 +55,6 @@ def seen_alive_by(view: ClusterView, membership: Agreement, name: NodeId) -> tup
     dashboard are counted.
     """
     beliefs = [
-        view.nodes[other].opinions.get(name) for other in membership.observers if other != name
+        view.nodes[other].beliefs.get(name) for other in membership.observers if other != name
     ]
     return sum(b is not None and b.state is MemberState.ALIVE for b in beliefs), len(beliefs)

@@ -68,7 +68,7 @@ def is_adapter_detached(view: ClusterView) -> bool:
     """Return whether the adapter has chosen to stay disconnected from the cluster. The state of the
     nodes is then unknown, and their silence is not an outage.
     """
-    return any(finding.code == "nobody-reports" for finding in view.findings)
+    return any(finding.code == "nobody-reports" for finding in view.troubles)
 
 
 # --- rings -----------------------------------------------------------------------------------------
@@ -159,13 +159,13 @@ def ring_availability(
 def _as_replicas(view: ClusterView) -> list[NodeView]:
     """Return the nodes. A node that has only closed its client port still responds to its peers."""
     subcodes = traits_of(view.nodes).client_only_subcodes
-    closed = {n for t in view.findings if t.subcode in subcodes for n in t.nodes}
-    return [replace(n, unresponsive=False) if n.name in closed else n for n in view.nodes.values()]
+    closed = {n for t in view.troubles if t.subcode in subcodes for n in t.nodes}
+    return [replace(n, mute=False) if n.name in closed else n for n in view.nodes.values()]
 
 
 def out_of_service_nodes(view: ClusterView) -> frozenset[NodeId]:
     """Return the running nodes whose replicas serve no requests, as in maintenance mode."""
-    return frozenset(name for finding in view.findings for name in finding.out_of_service)
+    return frozenset(name for finding in view.troubles for name in finding.out_of_service)
 
 
 _VIEWS: Final = IdentityCache[dict[tuple[NodeId, ...], frozenset[NodeId]]](4)
@@ -183,12 +183,10 @@ def _reachable_peers_by_group(
         membership.subjects[n].accusers for n in membership.observers
     ):
         return {}
-    running = {
-        node.name for node in _as_replicas(view) if not node.unresponsive and node.process != "gone"
-    }
+    running = {node.name for node in _as_replicas(view) if not node.mute and node.process != "gone"}
     groups: dict[frozenset[NodeId], list[NodeId]] = {}
     for name in membership.observers:
-        beliefs = view.nodes[name].opinions.items()
+        beliefs = view.nodes[name].beliefs.items()
         alive = (peer for peer, belief in beliefs if belief.state is MemberState.ALIVE)
         groups.setdefault(frozenset((name, *running.intersection(alive))), []).append(name)
     return {tuple(names): reached for reached, names in groups.items()}
@@ -222,7 +220,7 @@ def _wanted_names(view: ClusterView, name: str) -> list[str]:
     """Return `name`, followed by the names of the rings that the alarms concern."""
     return [
         name,
-        *(each for finding in view.findings if finding.alarm for each in finding.rings),
+        *(each for finding in view.troubles if finding.alarm for each in finding.rings),
     ]
 
 

@@ -53,7 +53,7 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
         groups = serving_members_by_side(ring, view.nodes, membership)
     else:
         groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
-    filling = frozenset((index, p) for index, node in nodes for p in node.receiving_partitions)
+    filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
 
     def compute_health() -> RingHealth:

@@ -43,7 +43,7 @@ def engine_info(view: ClusterView) -> EngineInfo | None:
 
 def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
-    return next((node.engine_info for node in nodes.values() if node.engine_info is not None), None)
+    return next((node.telling for node in nodes.values() if node.telling is not None), None)
 
 
 def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
@@ -68,18 +68,18 @@ def reports(view: ClusterView, metric: ReportedFigure) -> bool:
 
 def first_poll_at(view: ClusterView) -> int:
     """Return the time of the oldest snapshot of a node, or 0 if no node has responded."""
-    return min((node.snapshot_at for node in view.nodes.values() if node.snapshot_at), default=0)
+    return min((node.told_from for node in view.nodes.values() if node.told_from), default=0)
 
 
 def never_responded(view: ClusterView, name: NodeId) -> bool:
     """Return whether a node of an external system has failed every poll since the first."""
     node = view.nodes.get(name)
-    if node is None or node.reported_at or not node.poll_failed_at:
+    if node is None or node.reported_at or not node.silent_at:
         return False
-    return node.poll_failed_at <= first_poll_at(view) + FIRST_POLLS_US
+    return node.silent_at <= first_poll_at(view) + FIRST_POLLS_US
 
 
 def nodes_not_replicating(view: ClusterView) -> frozenset[NodeId]:
     """Return the nodes that are missing data and are not replicating it."""
-    findings = (finding for finding in view.findings if finding.code == "copies-missing")
+    findings = (finding for finding in view.troubles if finding.code == "copies-missing")
     return frozenset(name for finding in findings for name in finding.nodes)

@@ -17,7 +17,7 @@ def failure_times(view: ClusterView) -> Iterable[int]:
     for incident in view.incidents:
         if incident.fault or incident.confirmed or not incident.false_alarm:
             yield incident.began
-    for fault in view.incident_log.lives.faults:
+    for fault in view.casebook.lives.faults:
         if fault.kind not in _HARMLESS:
             yield fault.at
 

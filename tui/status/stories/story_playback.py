@@ -131,7 +131,7 @@ def is_refuted(story: Story, view: ClusterView, now: int) -> bool:
     """
     if reported_member_states(story) != {MemberState.SUSPECT}:
         return False
-    beliefs = (node.opinions.get(story.about) for node in view.nodes.values() if is_live(node, now))
+    beliefs = (node.beliefs.get(story.about) for node in view.nodes.values() if is_live(node, now))
     states = {belief.state for belief in beliefs if belief is not None}
     return states == {MemberState.ALIVE}
 

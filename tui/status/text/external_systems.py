@@ -48,7 +48,7 @@ def unavailable_reason(view: ClusterView, metric: ReportedFigure) -> str:
     if engine is None or metric in engine.metrics or (metric == "ring" and view.observed.rings):
         return ""
     subcodes = traits_of(view.nodes).empty_subcodes
-    if metric == "ring" and (empty := [t for t in view.findings if t.subcode in subcodes]):
+    if metric == "ring" and (empty := [t for t in view.troubles if t.subcode in subcodes]):
         return f"{empty[0].impact}."
     if metric == "messages" and view.observed.links:
         return f"{engine.engine} reports only totals per link."
@@ -77,7 +77,7 @@ def remedies(view: ClusterView, *, split: bool) -> list[tuple[str, str]]:
 
 def diverged_data(view: ClusterView) -> list[Finding]:
     """Return the findings about diverged databases whose whole explanation is the remedy."""
-    diverged = (t for t in view.findings if t.code == "data-diverges" and t.detail)
+    diverged = (t for t in view.troubles if t.code == "data-diverges" and t.detail)
     return [finding for finding in diverged if not (finding.cause and finding.next_step)]
 
 
@@ -85,7 +85,7 @@ def with_operator_advice(view: ClusterView, incident: Incident) -> Incident:
     """Return the incident, with advice added if an operator must act. If no replica can replace the
     failed node, the result is marked as needing a restart of that node.
     """
-    findings = [finding for finding in view.findings if incident.subject in finding.must_start]
+    findings = [finding for finding in view.troubles if incident.subject in finding.must_start]
     if not findings:
         return incident
     awaited = f"{incident.subject} to be restarted"
@@ -108,7 +108,7 @@ def unconnected_nodes_text(view: ClusterView, observers: Sequence[NodeId]) -> st
 
     Such nodes don't disagree about membership, but they don't form a cluster either.
     """
-    alone = len(observers) > 1 and not any(view.nodes[name].opinions for name in observers)
+    alone = len(observers) > 1 and not any(view.nodes[name].beliefs for name in observers)
     if not alone or engine_info(view) is None:
         return ""
     return f"{len(observers)} nodes are up, but none is connected to another"
@@ -145,7 +145,7 @@ def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
 
 def _joined_while_monitored(view: ClusterView, name: NodeId) -> bool:
     """Return whether a peer discovered the node after monitoring began."""
-    beliefs = [node.opinions.get(name) for node in view.nodes.values()]
+    beliefs = [node.beliefs.get(name) for node in view.nodes.values()]
     return any(belief is not None and belief.via != "boot" for belief in beliefs)
 
 
@@ -165,10 +165,6 @@ def _role_name(view: ClusterView, name: NodeId) -> str:
     node = view.nodes.get(name)
     if node is None or node.ring is None or not node.ring.led:
         return ""
-    if node.followed_master.leads:
+    if node.rule.leads:
         return "a master"
-    return (
-        f"a replica of {node.followed_master.master}"
-        if node.followed_master.master not in ("", name)
-        else ""
-    )
+    return f"a replica of {node.rule.master}" if node.rule.master not in ("", name) else ""

@@ -119,7 +119,7 @@ def test_paused_node_is_alive_until_no_peer_lists_it() -> None:
     stop = told.reader.result.stop
     assert stop is not None
     assert (stop.known, round(stop.after_s), told.reader.result.state) == (True, 63, "done")
-    assert told.view.nodes[N1].opinions[N3].state is MemberState.DEAD
+    assert told.view.nodes[N1].beliefs[N3].state is MemberState.DEAD
 
 
 @pytest.mark.wording

@@ -144,7 +144,7 @@ class Drill:
             await self.record("killed")
             # A new connection hasn't received the STATUS_CHANGE events about node 4.
             once = await read_cluster(self.address)
-            assert [f.nodes for f in once.view.findings if f.alarm] == [(host(4),)]
+            assert [f.nodes for f in once.view.troubles if f.alarm] == [(host(4),)]
             servers.processes[3].send_signal(signal.SIGSTOP)
             finding = await _expect(watcher, "no-quorum", 3, 4)
             await watcher.until(
@@ -209,7 +209,7 @@ class Drill:
             servers.add(5, "r2", "dc1", option, delay, auto_bootstrap=True, initial_token=None)
             await watcher.until(
                 "a warning about the new node",
-                lambda: any(host(5) in f.next_step for f in watcher.view.findings),
+                lambda: any(host(5) in f.next_step for f in watcher.view.troubles),
                 WITHIN_S,
             )
             await _expect(watcher, "joining", 5)
@@ -225,7 +225,7 @@ class Drill:
 def _marks_down(watcher: Watcher, subject: int, *observers: int) -> bool:
     """Return whether the failure detectors of some nodes have marked another node as down."""
     nodes = (watcher.view.nodes[NodeId(host(number))] for number in observers)
-    return all(node.opinions[NodeId(host(subject))].state is MemberState.DEAD for node in nodes)
+    return all(node.beliefs[NodeId(host(subject))].state is MemberState.DEAD for node in nodes)
 
 
 async def _expect(watcher: Watcher, subcode: str, *numbers: int) -> Finding:
@@ -233,7 +233,7 @@ async def _expect(watcher: Watcher, subcode: str, *numbers: int) -> Finding:
     wanted = subcode, tuple(map(host, numbers))
 
     def matches() -> list[Finding]:
-        return [f for f in watcher.view.findings if (f.subcode, f.nodes) == wanted]
+        return [f for f in watcher.view.troubles if (f.subcode, f.nodes) == wanted]
 
     await watcher.until(subcode, lambda: bool(matches()), WITHIN_S)
     return matches()[0]

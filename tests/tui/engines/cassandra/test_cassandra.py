@@ -56,7 +56,7 @@ async def test_dead_node_still_owns_tokens() -> None:
 async def test_two_dead_nodes_cost_some_ranges_their_quorum() -> None:
     seen = await scenarios.recorded.last("two-down")
     seen.expect("queries-refused/no-quorum", f"{N3} {N4}", "shop", must_start=f"{N3} {N4}")
-    assert [finding.rings for finding in seen.view.findings] == [("shop", "system_auth")]
+    assert [finding.rings for finding in seen.view.troubles] == [("shop", "system_auth")]
     assert "replace" not in seen.text + "".join(stage.detail for stage in seen.poll.recovery)
 
 
@@ -85,7 +85,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
         (N4, "running"),
         (N4, "manual"),
     ]
-    assert len({f.short_step for f in streaming.view.findings if f.alarm}) == 1
+    assert len({f.short_step for f in streaming.view.troubles if f.alarm}) == 1
     assert joined.status.fine
     assert "repair --full" in joined.home(120)[1]
     assert accusers(joined, N4, MemberState.LEFT) == [N1, N2, N3, N5]
@@ -100,7 +100,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
 async def test_replaced_node_is_not_to_be_started_while_the_token_maps_lag() -> None:
     (seen,) = await scenarios.replacement_before_the_token_maps_change.run()
     assert (N4, "running") in [(s.subject, s.state) for s in seen.poll.recovery]
-    assert not any(f"start {N4}" in finding.next_step for finding in seen.view.findings)
+    assert not any(f"start {N4}" in finding.next_step for finding in seen.view.troubles)
 
 
 async def test_rolling_restart_waits_for_hints_that_are_not_listed_yet(cluster: Recorded) -> None:
@@ -145,7 +145,7 @@ async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
 
 async def test_slow_gossip_between_survivors_is_not_a_split() -> None:
     seen = await scenarios.slow_gossip_between_survivors.last()
-    assert [(f.subcode, f.nodes) for f in seen.view.findings] == [("no-quorum", (N1, N3))]
+    assert [(f.subcode, f.nodes) for f in seen.view.troubles] == [("no-quorum", (N1, N3))]
 
 
 async def test_hints_are_not_shown_as_in_delivery_to_a_crashed_node() -> None:
@@ -164,7 +164,7 @@ async def test_member_that_refuses_clients_is_an_alarm_but_not_down(variant: str
 async def test_shares_equal_those_of_the_queries_that_failed() -> None:
     """Of 500 real queries, 23.0% failed at QUORUM, and all failed at LOCAL_QUORUM in dc2."""
     seen = await scenarios.recorded.last("two-dcs")
-    everywhere, local = seen.view.findings[:2]
+    everywhere, local = seen.view.troubles[:2]
     assert (everywhere.subcode, everywhere.nodes) == ("no-quorum", (N3, N6, N7))
     assert "23% of shop" in everywhere.impact
     assert (local.subcode, local.nodes, local.rings[0]) == ("no-local-quorum", (N6, N7), "shop")
@@ -180,7 +180,7 @@ async def test_repair_stays_due_for_an_hour_after_an_outage_without_hints() -> N
 
 async def test_hints_can_be_disabled_for_one_data_centre() -> None:
     seen = await scenarios.recorded.last("handoff-off")
-    steps = {f.nodes: f.next_step for f in seen.view.findings if f.subcode == "handoff-disabled"}
+    steps = {f.nodes: f.next_step for f in seen.view.troubles if f.subcode == "handoff-disabled"}
     assert "enablehintsfordc dc2" in steps[(N1,)]
     assert "enablehandoff" in steps[(N2,)]
 
@@ -225,7 +225,7 @@ async def test_diagnoses(name: str, variant: str, diagnoses: list[str], fine: bo
     seen = await getattr(scenarios, name).last(variant)
     assert {*diagnoses} <= {*seen.diagnoses}
     assert seen.status.fine == fine
-    assert all(0 < len(f.short_step) <= 60 for f in seen.view.findings if f.alarm)
+    assert all(0 < len(f.short_step) <= 60 for f in seen.view.troubles if f.alarm)
 
 
 async def test_what_cannot_be_checked_is_listed() -> None:

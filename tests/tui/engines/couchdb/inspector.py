@@ -48,7 +48,7 @@ class Inspector:
         return await self.until(
             lambda seen: (
                 not seen.poll.unsettled
-                and tuple(finding.subcode for finding in seen.view.findings) == subcodes
+                and tuple(finding.subcode for finding in seen.view.troubles) == subcodes
             ),
             within_s,
         )

@@ -99,7 +99,7 @@ class Watch:
     def state_of(self, observer: NodeId, subject: NodeId) -> MemberState | None:
         """Return the state of one node according to another."""
         node = self.view.nodes.get(observer)
-        belief = node.opinions.get(subject) if node is not None else None
+        belief = node.beliefs.get(subject) if node is not None else None
         return belief.state if belief is not None else None
 
     def incident(self, subject: NodeId) -> Incident | None:
@@ -118,7 +118,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
         watch.source.start()
         try:
             await watch.until("three that agree", lambda: watch.agree(3))
-            assert all(node.unpartitioned for node in watch.view.nodes.values())
+            assert all(node.ringless for node in watch.view.nodes.values())
             nodes[2].process.kill()
             await watch.until(
                 "n3 dead for both",
@@ -223,11 +223,11 @@ async def test_a_netsplit_is_seen_from_both_sides(tmp_path: Path) -> None:
             late = ExternalClusterSource(some.address(N1, N3))
             view = await seen(late, N1, N2, N3)
             await late.close()
-            assert {n: b.state for n, b in view.nodes[N3].opinions.items()} in (
+            assert {n: b.state for n, b in view.nodes[N3].beliefs.items()} in (
                 {N1: DEAD, N2: DEAD},
                 {},  # n3 has already forgotten its former peers, so it reports no states.
             )
-            assert view.nodes[N1].opinions[N2].state is ALIVE
+            assert view.nodes[N1].beliefs[N2].state is ALIVE
             await nodes[2].evaluate(f"net_kernel:connect_node('{N1}')")
             await nodes[2].evaluate(f"net_kernel:connect_node('{N2}')")
             await watch.until("three that agree again", lambda: watch.agree(3))
@@ -243,7 +243,7 @@ async def test_polling_does_not_connect_nodes_to_each_other(tmp_path: Path) -> N
         source = ExternalClusterSource(some.address(N1, N2, N3))
         view = await seen(source, N1, N2, N3)
         assert set(view.nodes) == {N1, N2, N3}
-        assert all(not node.opinions for node in view.nodes.values()), "they know of nobody"
+        assert all(not node.beliefs for node in view.nodes.values()), "they know of nobody"
         assert [code for code, _ in reasons(view, now())] == ["unconnected"]
         for node in nodes:
             assert await node.evaluate("nodes()") == "[]"
@@ -430,7 +430,7 @@ async def test_mnesia_split_after_a_healed_netsplit_and_missing_link_are_reporte
         view, at, _ = await poll_once(some.address(N1))
         (reason,) = status(view, at).reasons
         assert reason.word == "data-diverges"
-        assert view.findings[0].subcode.startswith("mnesia-split")
+        assert view.troubles[0].subcode.startswith("mnesia-split")
         await nodes[2].evaluate("application:stop(mnesia)")
         await nodes[2].evaluate(f"erlang:disconnect_node('{N1}')")
         view, at, _ = await poll_once(some.address(N1))

@@ -147,7 +147,7 @@ async def test_two_unconnected_members_depend_on_the_third() -> None:
     seen = await scenarios.missing_link.last()
     seen.expect("no-spare/depends-on-member", "n2")
     assert (seen.codes, seen.finding.clients_served) == (["no-spare", "links-missing"], True)
-    assert (seen.view.findings[1].subcode, seen.view.findings[1].nodes) == (
+    assert (seen.view.troubles[1].subcode, seen.view.troubles[1].nodes) == (
         "no-link",
         (N1, N3),
     )
@@ -361,9 +361,7 @@ async def test_real_cluster_recovers_from_loss_of_leader_and_majority(
 
         def leaders() -> list[NodeId]:
             nodes = seen.view.nodes.values()
-            return [
-                n.name for n in nodes if n.followed_master.leads and seen.agreed(n.name) is not None
-            ]
+            return [n.name for n in nodes if n.rule.leads and seen.agreed(n.name) is not None]
 
         def fine() -> bool:
             return len(seen.view.nodes) == 3 and status(seen.view, now()).fine and bool(leaders())

@@ -32,8 +32,8 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
             cluster.servers[900].close()
         view, at, _ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", settle_s=0)
     assert (status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
-    assert view.findings[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
-    assert view.findings[-1].subcode == "large-cluster"
+    assert view.troubles[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
+    assert view.troubles[-1].subcode == "large-cluster"
     assert cluster.commands["CLUSTER NODES"] == 16
     assert "not-polled" not in [finding.subcode for finding in findings(view, at)]
 
@@ -52,7 +52,7 @@ def six(tmp_path: Path) -> Generator[Servers]:
 
 async def until_slow(watcher: Watcher) -> None:
     def is_slow() -> bool:
-        engines = (node.engine_info for node in watcher.view.nodes.values())
+        engines = (node.telling for node in watcher.view.nodes.values())
         return watcher.is_healthy(6) and all(e and e.every_us > 350_000 for e in engines)
 
     await watcher.until("slow polling", is_slow)

@@ -303,7 +303,7 @@ async def test_replica_is_an_owner_once_its_link_has_been_up_since_it_started() 
             nonlocal view
             server.info = REPLICA.format(*said)
             view = fold(view, await source.look())
-            return view.nodes[name].receiving
+            return view.nodes[name].filling
 
         assert await filling("1", "down", 1) == 256
         assert view.nodes[name].extras[0][1] == f"r{gone}"
@@ -330,7 +330,7 @@ async def test_replica_keeps_its_copy_if_its_master_died_before_the_first_poll()
             source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
             view = fold(ClusterView(), await source.look())
             await source.close()
-            assert view.nodes[NodeId(f"r{server.port}")].receiving == filling
+            assert view.nodes[NodeId(f"r{server.port}")].filling == filling
 
 
 def shards(**offsets: int) -> list[object]:

@@ -67,8 +67,8 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
             return watcher.is_healthy(6) and len(counts) == 3 and not any(counts[:2])
 
         await watcher.until("all six", is_replicated)
-        assert all(len(node.opinions) == 5 for node in watcher.view.nodes.values())
-        assert sum(node.followed_master.leads for node in watcher.view.nodes.values()) == 3
+        assert all(len(node.beliefs) == 5 for node in watcher.view.nodes.values())
+        assert sum(node.rule.leads for node in watcher.view.nodes.values()) == 3
         six.kill(dead)
         name = f"r{dead}"
         await watcher.until("it dead for all", lambda: watcher.agreed(name) is MemberState.DEAD)
@@ -95,7 +95,7 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
         assert verdict(watcher.view, now()).text.startswith(f"{name} ")
-        assert watcher.view.nodes[NodeId(name)].followed_master.master == successor
+        assert watcher.view.nodes[NodeId(name)].rule.master == successor
 
 
 @pytest.mark.slow
@@ -119,7 +119,7 @@ async def test_slots_of_a_dead_master_without_replicas_stay_uncovered(six: Serve
         )
         diagnosis = "queries-refused/cluster-down-no-candidate-start-with-data"
         await watcher.until("slots of nobody", lambda: watcher.reports(diagnosis, f"r{dead}"))
-        assert lost in watcher.view.findings[0].first_step
+        assert lost in watcher.view.troubles[0].first_step
         assert watcher.record(f"r{dead}").stage("promoted").open
 
 
@@ -150,7 +150,7 @@ async def test_read_only_user_has_all_required_permissions(
     async with watching(f"redis://watcher:secret@127.0.0.1:{seed}") as watcher:
         await watcher.until("all six", lambda: len(agreement(watcher.view, now()).observers) == 6)
         replica = watcher.view.nodes[NodeId(f"r{seed}")]
-        assert not replica.followed_master.leads
+        assert not replica.rule.leads
         await watcher.until("memory", lambda: bool(watcher.view.nodes[NodeId(f"r{seed}")].samples))
         assert watcher.view.nodes[NodeId(f"r{seed}")].samples[-1].resident_bytes > 1_000_000
         _, *figures = watcher.view.nodes[NodeId(f"r{seed}")].extras
@@ -189,7 +189,7 @@ def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> N
     with Recording(kept) as timeline:
         view = timeline.view_at(timeline.end_us)
         assert status(view, view.at).verdict == said["verdict"]
-        assert sum(node.followed_master.leads for node in view.nodes.values()) == 3
+        assert sum(node.rule.leads for node in view.nodes.values()) == 3
     run("incidents", address, code=2)
     assert "--password-file" in run("status", address.replace("secret", "wrong"), code=3)
 

@@ -37,7 +37,7 @@ async def test_node_with_a_reserved_name_is_still_shown(name: str) -> None:
         view, _, trouble = await poll_once(address)
     assert not trouble
     (seen,) = (n for n in view.nodes if n.startswith(f"{name}."))
-    assert set(view.nodes[seen].opinions) == {"n2"}
+    assert set(view.nodes[seen].beliefs) == {"n2"}
 
 
 async def test_agent_error_is_stripped_of_control_characters() -> None:
@@ -202,13 +202,13 @@ def test_stopped_agent_is_reported_by_its_member_name() -> None:
 
 
 def test_all_candidates_for_an_unidentified_agent_are_listed() -> None:
-    (finding,) = result_of("stopped, two candidates").view.findings
+    (finding,) = result_of("stopped, two candidates").view.troubles
     assert [name in finding.cause for name in ("s1", "s2", "s3")] == [False, True, True]
 
 
 @pytest.mark.parametrize("scenario", ["never joined", "restarted alone"])
 def test_unjoined_agent_gets_a_join_command(scenario: str) -> None:
     view = result_of(scenario).view
-    (finding,) = view.findings
-    assert finding.next_step.endswith(f"={view.nodes[NodeId('s3')].http_address} 127.0.0.1:7946")
+    (finding,) = view.troubles
+    assert finding.next_step.endswith(f"={view.nodes[NodeId('s3')].window} 127.0.0.1:7946")
     assert finding.ongoing == (scenario == "restarted alone")

@@ -37,7 +37,7 @@ class Watched:
         return facts
 
     def held(self) -> MemberState:
-        return self.view.nodes[N1].opinions[N2].state
+        return self.view.nodes[N1].beliefs[N2].state
 
 
 def test_suspect_is_alive_again_after_the_maximum_suspicion_timeout() -> None:

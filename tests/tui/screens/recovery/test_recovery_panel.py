@@ -126,7 +126,7 @@ def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     dead = next(stage for stage in incident_stages(scene, incident) if stage.name == "dead")
     across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
     assert dead.began == incident.stage("dead").began
-    assert dead.ended == max(node.opinions[incident.subject].since for node in across)
+    assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
     assert "✓ Dead" in chips(scene)
     without_log = replace(scene, view=replace(scene.view, events=()))
     assert dead in incident_stages(without_log, incident)
@@ -165,12 +165,10 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
 def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
     """The previous master is either cut off with n1 and n2, or it stays on the other side."""
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
-    old, new = scene.view.masters.terms
+    old, new = scene.view.court.terms
     elected = NodeId("n3" if previous == "n1" else "n1")
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
-    scene = replace(
-        scene, view=replace(scene.view, masters=replace(scene.view.masters, terms=reigns))
-    )
+    scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
     assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
     for incident in scene.view.incidents:
         (stage,) = (each for each in incident_stages(scene, incident) if each.name == "promoted")

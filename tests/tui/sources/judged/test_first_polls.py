@@ -93,9 +93,9 @@ def test_fallback_addresses_are_inserted_before_the_query_string() -> None:
 async def test_continuous_polling_remembers_the_lost_peers_of_a_node() -> None:
     async with asyncio.timeout(60), aclosing(poll_forever("scripted://alive")) as seen:
         first, _, _ = await anext(seen)
-        assert first.nodes[A].opinions[B].state is MemberState.ALIVE
+        assert first.nodes[A].beliefs[B].state is MemberState.ALIVE
         later, _, _ = await anext(seen)
-    assert {b: held.state for b, held in later.nodes[A].opinions.items()} == {
+    assert {b: held.state for b, held in later.nodes[A].beliefs.items()} == {
         B: MemberState.DEAD,
         C: MemberState.DEAD,
     }

@@ -265,7 +265,7 @@ def test_event_text_does_not_decide_which_node_an_event_is_about() -> None:
 def test_both_addresses_are_labelled(width: int, height: int) -> None:
     node = view_at(QUIET).nodes[N5]
     shown = text(paint(of(QUIET, N5), width, height))
-    assert f"HTTP address {node.http_address}" in shown
+    assert f"HTTP address {node.window}" in shown
     assert f"gossip address {node.gossip}" in shown
 
 

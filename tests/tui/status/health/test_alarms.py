@@ -25,16 +25,14 @@ def test_every_code_has_a_description() -> None:
 def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
     later: Any = "too-still"
     troubles = (Finding(later, "n1 is too still", ""), Finding("no-spare", "n2 is away", ""))
-    found = alarms(replace(view_at(QUIET), findings=troubles), QUIET)
+    found = alarms(replace(view_at(QUIET), troubles=troubles), QUIET)
     assert [alarm.code for alarm in found] == ["no-spare", "too-still"]
 
 
 def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     view = view_at(QUIET)
     names = tuple(view.nodes)
-    apart = {
-        name: replace(view.nodes[name], disk_error_at=QUIET, disk_error="full") for name in names
-    }
+    apart = {name: replace(view.nodes[name], refused_at=QUIET, refusal="full") for name in names}
     (alarm,) = alarms(replace(view, nodes=apart), QUIET)
     assert alarm.code == "writes-refused"
     assert all(name in describe(alarm) for name in names)
@@ -42,7 +40,7 @@ def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     look = sanitized(
         Poll(0, 0, {}, findings=(Finding("queries-refused", "Every query is refused", why),))
     )
-    (alarm, *_) = alarms(replace(view, findings=look.findings), QUIET)
+    (alarm, *_) = alarms(replace(view, troubles=look.findings), QUIET)
     assert describe(alarm) == f"Every query is refused: {why}"
 
 
@@ -51,9 +49,9 @@ def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:
     new = NodeId("n3"), NodeId("n4")
     told = {**view.nodes, "n1": replace(view.nodes[NodeId("n1")], new_disks=new)}
     assert not alarms(replace(view, nodes=told), QUIET), "they are filled again by others"
-    founded = {name: replace(node, unverified_partitions=64) for name, node in view.nodes.items()}
+    founded = {name: replace(node, unproven=64) for name, node in view.nodes.items()}
     assert not alarms(replace(view, nodes=founded), QUIET), "a new cluster has lost nothing"
-    told["n3"] = replace(view.nodes[NodeId("n3")], unverified_partitions=12)
+    told["n3"] = replace(view.nodes[NodeId("n3")], unproven=12)
     lost = replace(view, nodes=told)
     (alarm,) = alarms(lost, QUIET)
     assert (alarm.code, alarm.nodes) == ("data-lost", new)

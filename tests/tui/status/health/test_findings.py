@@ -347,7 +347,7 @@ def test_json_has_the_fields_of_a_finding() -> None:
         clients_served=True,
     )
     document = msgspec.json.decode(
-        to_json(status(replace(view_at(QUIET), findings=(reported,)), QUIET))
+        to_json(status(replace(view_at(QUIET), troubles=(reported,)), QUIET))
     )
     assert document["reasons"] == [
         {
@@ -375,7 +375,7 @@ def test_watch_reports_new_findings_and_ignores_ages_and_counts() -> None:
 
 def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
     advice = "the disk is full: free some space where n3 keeps its data"
-    report = status(changed(view_at(QUIET), N3, disk_error_at=QUIET, disk_error=advice), QUIET)
+    report = status(changed(view_at(QUIET), N3, refused_at=QUIET, refusal=advice), QUIET)
     assert f"n3: {advice}." in status_text(report)
 
 

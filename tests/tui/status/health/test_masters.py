@@ -60,9 +60,9 @@ def test_old_worker_failure_does_not_displace_the_death_of_the_master() -> None:
             process="gone" if name == gone else node.process,
             connected=name != gone and node.connected,
             reported_at=KILLED - 20 * SECOND if name == gone else node.reported_at,
-            opinions={
+            beliefs={
                 other: replace(b, state=MemberState.REMOVED) if other == gone else b
-                for other, b in node.opinions.items()
+                for other, b in node.beliefs.items()
             },
         )
         for name, node in view.nodes.items()
@@ -108,7 +108,7 @@ def test_paused_master_is_silent_and_dead_master_has_no_role() -> None:
 
 def test_pause_interrupts_a_period_of_leadership() -> None:
     at = KILLED + 3_900 * MS
-    reigns = view_at(at, paused_master).masters.terms
+    reigns = view_at(at, paused_master).court.terms
     assert [(r.node, r.began, r.ended) for r in reigns[1:]] == [
         (N2, USURPED, 0),
         (N1, KILLED + 3 * SECOND, 0),
@@ -118,7 +118,7 @@ def test_pause_interrupts_a_period_of_leadership() -> None:
 
 
 def test_dual_master_time_equals_the_overlap_of_leaderships() -> None:
-    reigns = view_at(THROWN, two_masters).masters.terms
+    reigns = view_at(THROWN, two_masters).court.terms
     assert dual_master_us(reigns, THROWN) == HEALED + 150 * MS - USURPED
 
 
@@ -202,9 +202,7 @@ def test_status_is_fine_only_if_all_nodes_follow_one_master() -> None:
     at = KILLED - SECOND
     assert status(view_at(at, two_masters), at).fine
     view = view_at(at, two_masters)
-    stray = replace(
-        view.nodes[N2], followed_master=replace(view.nodes[N2].followed_master, master=NodeId(""))
-    )
+    stray = replace(view.nodes[N2], rule=replace(view.nodes[N2].rule, master=NodeId("")))
     assert not status(replace(view, nodes={**view.nodes, N2: stray}), at).fine
 
 

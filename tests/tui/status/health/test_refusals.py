@@ -94,7 +94,7 @@ def test_failing_reads_are_reported_with_failing_writes() -> None:
     )
     share = str(round(100 * unread / ring.partitions))
     assert figures(shown_text(verdict(view, END), "too-few-owners")) == [share]
-    began = changed(view, started_at=END - SECOND, disk_error_at=0)
+    began = changed(view, started_at=END - SECOND, refused_at=0)
     assert not alarms(began, END), "their first copies are on their way"
 
 
@@ -123,9 +123,9 @@ def test_wording_of_a_full_disk_in_the_log_and_on_the_node_screen() -> None:
 
 def test_absent_node_is_listed_after_the_cluster_wide_failure() -> None:
     view = disks_full("n1", "n2", "n3", answered=3)
-    lost = {n: replace(b, state=MemberState.REMOVED) for n, b in view.nodes[N1].opinions.items()}
+    lost = {n: replace(b, state=MemberState.REMOVED) for n, b in view.nodes[N1].beliefs.items()}
     rows = {
-        name: replace(node, opinions={**node.opinions, N5: lost[N5]}, process=("gone" if name == N5 else "running"))
+        name: replace(node, beliefs={**node.beliefs, N5: lost[N5]}, process=("gone" if name == N5 else "running"))
         for name, node in view.nodes.items()
     }  # fmt: skip
     said = verdict(replace(view, nodes=rows), END)
@@ -188,9 +188,9 @@ def test_current_share_is_zero_when_nothing_has_succeeded_for_five_seconds() -> 
     view = disks_full()
     tallies = tuple(
         replace(tally, succeeded=0) if tally.at > END - 5 * SECOND else tally
-        for tally in view.masters.operation_counts
+        for tally in view.court.operation_counts
     )
-    scene = Scene(replace(view, masters=replace(view.masters, operation_counts=tallies)), END)
+    scene = Scene(replace(view, court=replace(view.court, operation_counts=tallies)), END)
     (served,) = (
         claim for claim in measure_claims(scene) if claim.text.endswith("operations served")
     )

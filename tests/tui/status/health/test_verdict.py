@@ -101,6 +101,6 @@ def test_recovery_message_expires() -> None:
     later = view_at(ended + 11 * SECOND)
     assert shown(verdict(later, ended + 11 * SECOND))[0] == "nodes-agree"
     n1 = view.nodes[NodeId("n1")]
-    news = replace(n1.opinions[N4], since=ended + SECOND)
-    nodes = {**view.nodes, n1.name: replace(n1, opinions={**n1.opinions, N4: news})}
+    news = replace(n1.beliefs[N4], since=ended + SECOND)
+    nodes = {**view.nodes, n1.name: replace(n1, beliefs={**n1.beliefs, N4: news})}
     assert shown(verdict(replace(view, nodes=nodes), ended + 9 * SECOND))[0] == "nodes-agree"

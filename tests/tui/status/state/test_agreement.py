@@ -137,8 +137,8 @@ def test_suspicion_within_a_side_still_counts() -> None:
     at = KILLED + 5 * SECOND
     view = view_at(at, split_story)
     n4 = view.nodes[N4]
-    doubt = replace(n4.opinions[NodeId("n5")], state=SUSPECT)
-    nodes = view.nodes | {N4: replace(n4, opinions=n4.opinions | {NodeId("n5"): doubt})}
+    doubt = replace(n4.beliefs[NodeId("n5")], state=SUSPECT)
+    nodes = view.nodes | {N4: replace(n4, beliefs=n4.beliefs | {NodeId("n5"): doubt})}
     held = node_states(replace(view, nodes=nodes), at)
     assert held[NodeId("n5")].word == "suspect"
     assert held[N3].word == held[NodeId("n1")].word == "alive"
@@ -148,11 +148,11 @@ def test_isolated_node_takes_the_state_that_other_nodes_report() -> None:
     at = KILLED + 5 * SECOND
     view = view_at(at, split_story)
     n1, n2 = NodeId("n1"), NodeId("n2")
-    apart = replace(view.nodes[n1].opinions[N3], epoch=view.nodes[n2].epoch)
+    apart = replace(view.nodes[n1].beliefs[N3], epoch=view.nodes[n2].epoch)
     back = replace(apart, epoch=view.nodes[n1].epoch)
     cut = {
-        n1: replace(view.nodes[n1], opinions=view.nodes[n1].opinions | {n2: apart}),
-        n2: replace(view.nodes[n2], opinions=view.nodes[n2].opinions | {n1: back}),
+        n1: replace(view.nodes[n1], beliefs=view.nodes[n1].beliefs | {n2: apart}),
+        n2: replace(view.nodes[n2], beliefs=view.nodes[n2].beliefs | {n1: back}),
     }
     lonely = replace(view, nodes=view.nodes | cut)
     assert sides(lonely, at) == (("n3", "n4", "n5"), ("n1",), ("n2",))
@@ -197,7 +197,7 @@ def test_replica_in_transfer_does_not_serve() -> None:
     ring = common_ring(view.nodes, QUIET)
     assert ring is not None
     owned = next(p for p, o in enumerate(ring.owners) if ring.members.index(N3) in o)
-    nodes = {**view.nodes, N3: replace(view.nodes[N3], receiving=1, receiving_partitions=(owned,))}
+    nodes = {**view.nodes, N3: replace(view.nodes[N3], filling=1, filling_partitions=(owned,))}
     assert partitions_by_replica_count(nodes, agreement(view, QUIET), QUIET) == (0, 0, 1, 63)
 
 

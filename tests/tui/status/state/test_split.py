@@ -108,9 +108,9 @@ def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
         name: replace(
             row,
             connected=name not in lost,
-            opinions={
+            beliefs={
                 other: replace(held, state=MemberState.DEAD) if other in lost else held
-                for other, held in row.opinions.items()
+                for other, held in row.beliefs.items()
             },
         )
         for name, row in view.nodes.items()

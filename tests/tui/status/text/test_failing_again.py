@@ -160,9 +160,9 @@ def _check(view: ClusterView, now: int) -> None:
     gone: list[NodeId] = []
     for name, node in view.nodes.items():
         held = {
-            view.nodes[other].opinions[name].state
+            view.nodes[other].beliefs[name].state
             for other in judged.observers
-            if other != name and name in view.nodes[other].opinions
+            if other != name and name in view.nodes[other].beliefs
         }
         off = bool(held) and held <= {MemberState.DEAD, MemberState.REMOVED}
         if (off and not is_live(node, now)) or (node.process == "gone" and node.epoch):

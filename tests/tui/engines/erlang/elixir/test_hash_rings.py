@@ -200,7 +200,7 @@ async def test_chosen_disconnection_is_not_shown_as_an_outage(application, cause
                 if cause == "booting"
                 else node.evaluate(new_ring("late"))
             )
-            while cause not in [finding.subcode for finding in view.findings]:
+            while cause not in [finding.subcode for finding in view.troubles]:
                 view = fold(view, await source.look())
                 await asyncio.sleep(0.02)
     finally:

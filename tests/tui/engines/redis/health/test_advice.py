@@ -46,7 +46,7 @@ async def suggested(seen: Watcher, pattern: str) -> re.Match[str]:
     """Wait until a finding contains advice that matches `pattern`, and return the match."""
 
     def search() -> re.Match[str] | None:
-        return re.search(pattern, " ".join(f"{f.cause} {f.next_step}" for f in seen.view.findings))
+        return re.search(pattern, " ".join(f"{f.cause} {f.next_step}" for f in seen.view.troubles))
 
     await seen.until(pattern, lambda: search() is not None)
     match = search()
