@@ -108,7 +108,7 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         gossip=payload.gossip,
         window=payload.http_address,
         started_at=payload.started_at,
-        opinions=beliefs,
+        beliefs=beliefs,
         heard=heard,
         ring=None if ringless else payload.ring,
         ringless=ringless,
