@@ -33,7 +33,7 @@ async def simulate_overlay(seed: int) -> Film:
     from cluster.experiments.overlay.traces import BroadcastTrace
 
     return await _run_in_worker(
-        "overlay.simulation:broadcast_traces", tuple[BroadcastTrace, ...], seed, "overlay"
+        "overlay.simulation:record_broadcast_traces", tuple[BroadcastTrace, ...], seed, "overlay"
     )
 
 
@@ -42,7 +42,7 @@ async def simulate_pipelines(seed: int) -> Flood:
     from cluster.experiments.pairs.overload import FloodSeries
 
     return await _run_in_worker(
-        "pairs.overload:flood_series", tuple[FloodSeries, ...], seed, "pipelines"
+        "pairs.overload:measure_queue_series", tuple[FloodSeries, ...], seed, "pipelines"
     )
 
 

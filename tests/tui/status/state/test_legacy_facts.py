@@ -51,7 +51,7 @@ def test_disk_cause_is_parsed_only_if_the_node_does_not_report_it() -> None:
         ]
         for facts in ([fact], failures):
             node = fold(ClusterView(), facts).nodes[N1]
-            assert disk_cause(node.disk_error, node.disk_cause) == expected
+            assert disk_cause(node.refusal, node.disk_cause) == expected
         assert fold(ClusterView(), failures).events[-1].text.endswith(f"writes: {expected}")
 
 
