@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
 from tui.status.health.findings import findings

@@ -20,7 +20,7 @@ from tests.cli.scenarios import FIVE, incidents_at
 from tests.tui.story import BACK, DEAD, QUIET, paused_story, split_story, story
 from tui.cli.cluster_queries import FailureHistory
 from tui.cli.text.incidents import incidents, incidents_text
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 
 COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
 

@@ -22,8 +22,8 @@ from tui.cli import http_requests
 from tui.cli.argument_types import address
 from tui.cli.commands.kv import build_crdt_update_body
 from tui.cli.output import show, warn
+from tui.cli.text.json_text import to_json
 from tui.cli.text.kv import KvResponse, kv_stderr_lines, kv_stdout_bytes
-from tui.cli.text.layout import to_json
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
 from tui.view.model import NodeView

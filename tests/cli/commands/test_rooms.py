@@ -17,7 +17,7 @@ from tests.cli.scenarios import N1, N2, N10, judged, missing, place
 from tests.cli.test_invocation import run
 from tui.cli.argument_types import ROOM_NAME
 from tui.cli.commands.rooms import ROOM_ENDS
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.rooms import (
     RoomReply,
     explain_missing_rooms,

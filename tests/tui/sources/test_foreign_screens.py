@@ -14,7 +14,7 @@ from cluster.values.members import MemberState, NodeId
 from tests.tui.picture import assert_golden_body
 from tests.tui.sources.pictured import LOST, NAMES, TELLING, facts, row, scene_of
 from tests.tui.story import START
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.status_report import status
 from tui.draw.frame import Frame
 from tui.engines.poll import Poll, PolledNode, PolledState

@@ -94,7 +94,7 @@ def flow(args: argparse.Namespace) -> int:
         return _start_or_stop_pipeline(args)
     from cluster.runtime.clock import now
     from tui.cli.text.flow import PipelineWatch, stalled_pipelines
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
 
     history = PipelineWatch()
     addresses = FailoverAddresses(args.address)

@@ -151,7 +151,7 @@ def status(args: argparse.Namespace) -> int:
         return _report_status(args)
     except CommandError as error:
         if args.json and error.code == EXIT_UNREACHABLE:
-            from tui.cli.text.layout import to_json
+            from tui.cli.text.json_text import to_json
             from tui.cli.text.status_report import unreachable_status
 
             show(to_json(unreachable_status(error)))
@@ -160,7 +160,7 @@ def status(args: argparse.Namespace) -> int:
 
 def _report_status(args: argparse.Namespace) -> int:
     from cluster.runtime.clock import now as clock
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.status import StatusWatch, status_text, summary_lines
     from tui.cli.text.status_report import Status, unreachable_status
     from tui.cli.text.status_report import status as build_status
@@ -206,7 +206,7 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
     """
     from time import monotonic, strftime
 
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.status import NUMBERS, status_text, summary_lines
     from tui.cli.text.status_report import status as build_status
     from tui.status.health.alarms import alarms
@@ -240,7 +240,7 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
 
 
 def members(args: argparse.Namespace) -> int:
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.members import groups_text, members_text
     from tui.cli.text.members import members as member_states
     from tui.cli.text.observed_report import group_status
@@ -257,7 +257,7 @@ def members(args: argparse.Namespace) -> int:
 
 
 def ring(args: argparse.Namespace) -> int:
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.ring import ring as ring_document
     from tui.cli.text.ring import ring_text, rings_json, rings_text
     from tui.status.text.external_systems import unavailable_reason
@@ -277,7 +277,7 @@ def ring(args: argparse.Namespace) -> int:
 def incidents(args: argparse.Namespace) -> int:
     from tui.cli.text.incidents import incidents as incidents_document
     from tui.cli.text.incidents import incidents_text
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
 
     report = incidents_document(*query_failure_history(args.address))
     show(to_json(report) if args.json else incidents_text(report))

@@ -233,7 +233,7 @@ def transfers(args: argparse.Namespace) -> int:
     """List the partition transfers of the cluster, or cancel or resume one transfer on the
     specified node.
     """
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import transfers as transfer_rows
     from tui.cli.text.partitions import transfers_text
 
@@ -259,7 +259,7 @@ def plan(args: argparse.Namespace) -> int:
     """
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import plan_document, plan_rebalance, plan_text
 
     if not args.join and not args.drain:
@@ -288,7 +288,7 @@ def forget(args: argparse.Namespace) -> int:
     """Show the effect of removing nodes permanently, ask for confirmation and remove them."""
     from cluster.store.ring import PlanError
     from cluster.values.members import NodeId
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.partitions import format_removal_preview, node_removal_preview
 
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))

@@ -110,7 +110,7 @@ def add(commands: Commands) -> None:
 def rooms(args: argparse.Namespace) -> int:
     import time
 
-    from tui.cli.text.layout import to_json
+    from tui.cli.text.json_text import to_json
     from tui.cli.text.rooms import explain_missing_rooms, find_duplicate_rooms, rooms_text
     from tui.cli.text.rooms import rooms as rooms_report
 

@@ -8,9 +8,7 @@ import shutil
 import sys
 from collections.abc import Iterable, Sequence
 from time import localtime, strftime
-from typing import Any, Final
-
-import msgspec
+from typing import Final
 
 from tui.view.text_width import pad_to_width, text_width
 
@@ -86,7 +84,3 @@ def clock(time_us: int) -> str:
     """Format a timestamp in microseconds as the local time of day, with milliseconds."""
     seconds, milliseconds = divmod(time_us // 1_000, 1_000)
     return strftime("%H:%M:%S", localtime(seconds)) + f".{milliseconds:03d}"
-
-
-def to_json(value: Any) -> str:
-    return msgspec.json.encode(value).decode()

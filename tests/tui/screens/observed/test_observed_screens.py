@@ -23,7 +23,7 @@ from tests.tui.observed_cluster import (
     even_layout,
 )
 from tui.cli.errors import CommandError
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.members import groups_text
 from tui.cli.text.ring import rings_json, rings_text
 from tui.cli.text.status import status_text

@@ -11,7 +11,7 @@ from cluster.values.members import NodeId
 from tests.tui.status.diagnoses import diagnosis, figures, shown
 from tests.tui.status.scenarios import N1, N2, N3, SCENARIOS, changed
 from tests.tui.story import DEAD, N4, QUIET, SECOND, view_at
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.status import StatusWatch, status_text
 from tui.cli.text.status_report import status
 from tui.status.health.alarms import alarms

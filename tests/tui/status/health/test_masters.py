@@ -30,7 +30,7 @@ from tests.tui.status.mastered import (
 )
 from tests.tui.story import KILLED, MS, QUIET, SECOND, scene_at, view_at
 from tui.cli.plain_log import PlainLog
-from tui.cli.text.layout import to_json
+from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text
 from tui.cli.text.status_report import status
 from tui.draw.frame import Frame
