@@ -47,7 +47,7 @@ def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
     sys.settrace(count)
     try:
         assess_health(scene.view, scene.now)
-        assert calls["run_checks"] == 1
+        assert calls[run_health_checks.__name__] == 1
         calls.clear()
         for screen in PAINTERS:
             for size in ((80, 24), (120, 36)):
