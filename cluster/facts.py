@@ -22,6 +22,7 @@ import msgspec
 from msgspec import Struct
 
 from cluster.config import ArchitectureName
+from cluster.values.evidence import Evidence
 from cluster.values.faults import FaultKind
 from cluster.values.findings import Finding
 from cluster.values.members import Address, Claim, MemberState, NodeId
@@ -1160,6 +1161,12 @@ class ChecksSkipped(Struct, frozen=True, array_like=True, tag="service.skipped")
     checks: tuple[SkippedCheck, ...]
 
 
+class EvidenceObserved(Struct, frozen=True, array_like=True, tag="service.evidence"):
+    """An event reporting a change in what an adapter has verified about its cluster."""
+
+    evidence: Evidence | None
+
+
 class KindUnknown(Struct, frozen=True, array_like=True, tag="kind.unknown"):
     """A placeholder for an event that this release can't decode.
 
@@ -1257,6 +1264,7 @@ Payload = (
     | NamesObserved
     | RecoveryObserved
     | ChecksSkipped
+    | EvidenceObserved
     | KindUnknown
 )
 

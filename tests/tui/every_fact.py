@@ -8,6 +8,7 @@ from cluster.facts import (
     CopiesDropped,
     DrainEnded,
     DrainProgressed,
+    EvidenceObserved,
     FactsLost,
     FaultHealed,
     FaultInjected,
@@ -89,6 +90,7 @@ from cluster.facts import (
     WorkloadCounted,
     WritesDiscarded,
 )
+from cluster.values.evidence import Evidence, Requirement
 from cluster.values.findings import Finding
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.observed import (
@@ -198,6 +200,7 @@ EVERY: list[Payload] = [
     NamesObserved((NamedProcess(":global", "clock", N1),), (), 1),
     RecoveryObserved(NodeRecovery(N2, START, (RecoveryStage(N2, "Repair", "manual"),))),
     ChecksSkipped((SkippedCheck("the alarms", "permission denied", (N2,)),)),
+    EvidenceObserved(Evidence((N2,), (Requirement("quorum", "the quorum", (N2,)),))),
     WatchSampled(100, (N1, N2), 2, 99),
     ServiceObserved((Finding("writes-refused", "n2 refuses writes", "its disk is full", (N2,)),), 100_000),
     FlowStopped("quiz", (StageRow("grade", 1, "relay", 3, 5, 8, 9, 6, 2, 1),), N2),

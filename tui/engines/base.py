@@ -13,6 +13,7 @@ from typing import Generic
 from msgspec.structs import replace
 
 from cluster.runtime import clock
+from cluster.values.evidence import Evidence
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.checks import (
@@ -84,6 +85,15 @@ class PollingAdapter(ABC, Generic[Reply]):
         yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
         yield from check_versions({name: row.engine for name, row in rows.items()})
 
+    def evidence(
+        self, replies: Mapping[NodeId, Reply], errors: Mapping[NodeId, PollError]
+    ) -> Evidence | None:
+        """Return the facts that the replies verify. The poll calls this method after `check`, with
+        the same arguments. Without evidence, the verdict is "unverified".
+        """
+        del replies, errors
+        return None
+
     def classify(self, endpoint: Endpoint[Reply], error: Exception) -> PollError:
         """Convert an exception to a `PollError`. The exception is either one that `fetch` raised or
         a TimeoutError from the poller.
@@ -119,6 +129,8 @@ class PollingAdapter(ABC, Generic[Reply]):
             (*mark_clients_served(findings, candidates), *partial_view_finding(endpoints)),
             unsettled,
             failures={name: error.kind for name, error in errors.items()},
+            evidence=self.evidence(replies, errors) if replies else None,
+            pending=self._tracker.pending,
         )
 
     # --- The interface for `tui.sources.polled` ----------------------------------------------------

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from cluster.facts import (
     ChecksSkipped,
+    EvidenceObserved,
     GroupsObserved,
     NamesObserved,
     RecoveryObserved,
@@ -25,6 +26,7 @@ Observation = (
     | NamesObserved
     | RecoveryObserved
     | ChecksSkipped
+    | EvidenceObserved
 )
 
 
@@ -48,6 +50,8 @@ def apply_observation(state: ObservedState, payload: Observation) -> ObservedSta
             return replace(state, recoveries=tuple(current[-RECOVERIES_MAX:]))
         case ChecksSkipped():
             return replace(state, skipped_checks=payload.checks)
+        case EvidenceObserved():
+            return replace(state, evidence=payload.evidence)
 
 
 def observation_phrase(before: ObservedState, payload: Observation) -> Phrase | None:
@@ -67,7 +71,7 @@ def observation_phrase(before: ObservedState, payload: Observation) -> Phrase | 
             if before.skipped_checks and not payload.checks:
                 return Phrase("No health check is skipped any longer", "good")
             return Phrase(skipped_text(new[0]), "warn") if new else None
-        case TrafficObserved() | NamesObserved():
+        case TrafficObserved() | NamesObserved() | EvidenceObserved():
             return None
 
 

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 
 from cluster.facts import (
     ChecksSkipped,
+    EvidenceObserved,
     GroupsObserved,
     NamesObserved,
     Payload,
@@ -42,6 +43,7 @@ from tui.sources.sanitize import (
     safe_name,
     safe_named_process,
     safe_text,
+    sanitize_evidence,
     sanitize_group_view,
     sanitize_ring_layout,
     sanitize_skipped_check,
@@ -74,6 +76,7 @@ class ObservedStateDiffer:
             RingsObserved: RingsObserved((), 0),
             TrafficObserved: TrafficObserved(()),
             ChecksSkipped: ChecksSkipped(()),
+            EvidenceObserved: EvidenceObserved(None),
         }
         self._rows: dict[NodeId, tuple[int, PolledNode]] = {}
         """The latest report of each responding node, with the time of its poll."""
@@ -92,13 +95,14 @@ class ObservedStateDiffer:
         """
         rows = self._latest_node_reports(poll)
         if not rows:  # The last known state remains on display, but rates and checks expire.
-            return self._changed([TrafficObserved(()), ChecksSkipped(())])
+            return self._changed([TrafficObserved(()), ChecksSkipped(()), EvidenceObserved(None)])
         if not poll.rows:
             return []
         down = down_nodes(replace(poll, rows={row.name: row for row in rows}))
         current: list[Payload] = [
             GroupsObserved(_merge_group_reports(rows)),
             ChecksSkipped(tuple(map(sanitize_skipped_check, poll.skipped_checks[:CHECKS_MAX]))),
+            EvidenceObserved(poll.evidence and sanitize_evidence(poll.evidence)),
         ]
         ring_inputs = down, [(row.name, row.rings) for row in rows if row.rings]
         if ring_inputs != self._ring_inputs:

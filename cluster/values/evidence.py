@@ -1,0 +1,57 @@
+"""The evidence on which a healthy verdict rests: the members, and what depends on which of them.
+
+Each poll of an external system states what it has verified. `tui.status.health` derives the first
+line of the verdict and the predictions of `status --without` from these values. A cluster without
+evidence is unverified, even if no check reports a problem.
+
+Field order is part of the recording format. Add new fields at the end, each with a default.
+"""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.observed import RingLayout
+
+RequirementKind = Literal["data", "system-data", "quorum", "operation"]
+"""The kind of thing that depends on nodes. Scripts depend on these values.
+
+- data: the users' keys, documents or messages.
+- system-data: data that the system itself needs, such as logins.
+- quorum: a majority that elects leaders or commits changes.
+- operation: a task in progress, such as a migration, that needs all of its nodes until it ends.
+"""
+
+
+class Requirement(Struct, frozen=True, array_like=True):
+    """A statement that `subject` works while at least `needed` of `nodes` run."""
+
+    kind: RequirementKind
+    subject: str
+    """A noun phrase that completes "... would fail", such as "the etcd quorum"."""
+    nodes: tuple[NodeId, ...]
+    """The nodes that are usable for the subject now. This excludes nodes that are down, and
+    replicas that can't take over.
+    """
+    needed: int = 1
+    ring: RingLayout | None = None
+    """If set, every range of this ring needs `needed` of its owners to be among `nodes`."""
+    leader: NodeId = NOBODY
+    """The node whose failure interrupts the subject until another of `nodes` has taken over."""
+
+
+class Evidence(Struct, frozen=True, array_like=True):
+    """The facts that one poll has verified. Anything that it couldn't verify is a `SkippedCheck`."""
+
+    members: tuple[NodeId, ...]
+    """All members, including those that are down. Empty unless the list comes from a source that is
+    valid for the server's version.
+    """
+    requirements: tuple[Requirement, ...] = ()
+    service: str = "reads and writes"
+    """A noun phrase that completes "3 nodes serve ...". It is empty if the system serves no
+    requests of its own, in which case the effect of a failure can't be predicted.
+    """
