@@ -81,7 +81,9 @@ def test_receive_without_a_known_send_is_a_local_event() -> None:
 
 
 def test_contradictory_facts_are_still_exported() -> None:
-    """Each node receives the other's message before it sends its own, which is impossible."""
+    """The facts say that each node received the other's message before it sent its own, which is
+    impossible.
+    """
     facts = [
         fact("n1", 1, 1, received("n2", 1)),
         fact("n1", 2, 2, sent(1, "n2")),

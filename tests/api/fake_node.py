@@ -35,7 +35,7 @@ class FakeNode:
     """A `ServedNode` that returns scripted responses."""
 
     def __init__(self, **spread: int) -> None:
-        """Create the node. `spread` sets fields of `SpreadConfig`."""
+        """Create the fake node. The keyword arguments in `spread` override fields of `SpreadConfig`."""
         self.name = N1
         self.epoch = EPOCH
         self.config: Config = replace(DEMO, faults_allowed=True)

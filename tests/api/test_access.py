@@ -101,9 +101,8 @@ def test_commands_read_the_token_from_the_environment_or_a_file(
         assert http_client.token_header() == {"Authorization": f"Bearer {token}"}
     monkeypatch.setenv("MASTERLESS_TOKEN", WRITE)
     assert http_client.read_env_token() == WRITE
-    monkeypatch.setenv(
-        "MASTERLESS_TOKEN", f"{WRITE}\r\n"
-    )  # A container secret can end in a newline.
+    # A token file that a container platform mounts can end in a newline.
+    monkeypatch.setenv("MASTERLESS_TOKEN", f"{WRITE}\r\n")
     assert http_client.read_env_token() == WRITE
 
 

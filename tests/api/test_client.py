@@ -181,7 +181,8 @@ async def test_call_times_out_and_its_late_response_is_dropped() -> None:
         node.say = fine
         node.answer(node.writers[0], node.calls[0])
         async with asyncio.timeout(5):
-            while await client.get(b"k") != READ:  # A busy machine can exceed the timeout.
+            # Retry, because a read can time out on a busy machine.
+            while await client.get(b"k") != READ:
                 pass
         assert len(node.writers) == 1
         await client.close()

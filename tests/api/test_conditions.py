@@ -41,7 +41,7 @@ def default() -> masterless.Client:
 
 
 def fill(client: masterless.Client, headers: dict[str, str]) -> dict[str, str]:
-    """Make `a` a counter, and substitute its stale and current ETags and that of a later key."""
+    """Create the counter `a`, and replace the ETag placeholders in `headers` with real ETags."""
     client.delete("a")
     client.request("POST", COUNTER, ADD, accept=(200, 201))
     stale = etag(client, "a")
@@ -51,7 +51,7 @@ def fill(client: masterless.Client, headers: dict[str, str]) -> dict[str, str]:
     return {name: value.format(**tags) for name, value in headers.items()}
 
 
-# The headers, the status of a write, and the status of a read.
+# Each case has the request headers, the expected status of a write, and that of a read.
 CASES = [
     ({"If-Match": "{current}"}, 200, 200),
     ({"If-Match": "{stale}"}, 412, 412),

@@ -143,9 +143,10 @@ async def test_node_shutdown_closes_the_feed() -> None:
 @pytest.mark.parametrize(
     "frame",
     [
-        b"\x89\xfe\x01\x00" + bytes(4),  # Oversized ping.
-        b"\x82\xff" + (1 << 40).to_bytes(8, "big") + bytes(4),  # Oversized message.
-        b"\x88\x80" + bytes(4),  # Close frame.
+        b"\x89\xfe\x01\x00" + bytes(4),  # A ping frame that exceeds the size limit.
+        # A message that exceeds the size limit.
+        b"\x82\xff" + (1 << 40).to_bytes(8, "big") + bytes(4),
+        b"\x88\x80" + bytes(4),  # A WebSocket close frame.
     ],
 )
 async def test_invalid_frame_closes_the_connection(frame: bytes) -> None:

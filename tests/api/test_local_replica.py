@@ -72,7 +72,7 @@ def test_local_read_contacts_no_other_node() -> None:
     for name in world.hosts:
         before = world.now
         copies[name] = world.call(name, GetRequest(b"k", here=True))
-        assert world.now == before  # The node responds immediately.
+        assert world.now == before  # The node responds without any simulated time passing.
     assert not [p for _, _, p in world.sent[sent:] if "Replica" in type(p.body).__name__]
     held = [c for c in copies.values() if isinstance(c, ReadResponse) and c.versions.siblings]
     assert len(held) == 3

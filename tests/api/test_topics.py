@@ -122,7 +122,8 @@ async def test_resuming_subscriber_gets_the_history_without_duplicates() -> None
     node = FakeNode()
 
     def history(_request: Request) -> Response:
-        # These arrive during the history query. Number 0 is a scattered message.
+        # These messages arrive while the history query runs. The message with number 0 has no sequence
+        # number.
         for number in (2, 0, 3):
             node.listeners.deliver(item(number), 0)
         return TopicHistory((item(1), item(2), item(3)))

@@ -285,7 +285,7 @@ def main() -> int:
                 resident.append(resident_mb())
                 print(fuzz.packets, f"{resident[-1]:.1f} MB", dict(fuzz.said), flush=True)
         except KeyboardInterrupt:
-            pass  # Report the progress so far.
+            pass  # Ctrl-C ends the run, and the results so far are reported.
     growth_mb = resident[-1] - resident[len(resident) // 5]
     figures = {
         "packets": fuzz.packets,

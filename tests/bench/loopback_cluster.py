@@ -102,7 +102,7 @@ class LoopbackCluster(SupervisedCluster):
         self._connections: list[_Connection] = []
         self._minority: frozenset[str] = frozenset()
         self._applied: dict[str, frozenset[str]] = {}
-        """The value of `_minority` that each running node has applied."""
+        """The minority side of the partition that each running node has applied."""
 
     def log(self, name: str) -> Path:
         return self._data / f"{name}.log"
@@ -197,9 +197,8 @@ class LoopbackCluster(SupervisedCluster):
             minority, process = self._minority, self._running.get(name)
             if process is None or self._applied.get(name) == minority:
                 continue
-            self._applied.pop(
-                name, None
-            )  # The node's partition is unknown until both requests have succeeded.
+            # Record the partition only after both requests have succeeded.
+            self._applied.pop(name, None)
             others = [peer for peer in self.names if (peer in minority) != (name in minority)]
             with suppress(HttpApiError):
                 await client.fault("heal")

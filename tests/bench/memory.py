@@ -44,9 +44,9 @@ SECOND: Final = 1_000_000
 FULL_AFTER_MINUTES: Final = 15
 VARIATION_MAX_PERCENT: Final = 10.0
 STARTUP_S: Final = 5
-"""Seconds at the start of the recording that are played once."""
+"""Length in seconds of the first part of the recording, which is played only once."""
 ROUND_S: Final = 6
-"""Seconds of the recording that are repeated."""
+"""Length in seconds of the part of the recording that is played in a loop."""
 TAB_S: Final = 10
 """Seconds for which each tab stays open."""
 _MESSAGE_NUMBERS_PER_ROUND: Final = 100_000

@@ -247,8 +247,8 @@ class HostNodes(ProcessNodes):
 
 
 class NoDiskLost:
-    """An implementation of `cluster.sim.invariants.base.Injected` in which no fault destroys a disk, so
-    no data loss is permitted.
+    """An implementation of `cluster.sim.invariants.base.Injected` that reports no destroyed disks,
+    so the invariants permit no data loss.
     """
 
     def lost_since(self, node: NodeId, since: int, key: bytes) -> bool:

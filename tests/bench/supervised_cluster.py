@@ -48,7 +48,7 @@ class SupervisedCluster(Clients, ABC):
         """Heal a fault."""
 
     def figures(self) -> dict[str, int]:
-        """Return further counts for the result line."""
+        """Return additional counters to print in the summary of the run."""
         return {}
 
     def running(self, name: str) -> bool:

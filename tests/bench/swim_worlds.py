@@ -26,8 +26,8 @@ from cluster.sim.simulator import START, World
 from cluster.values.members import Address, Claim, MemberState, NodeId
 
 AWAKE_AGAIN_US: Final = 1_000_000 * SECOND
-"""A `stall_us` that is never reached. It disables masterless's pause detection, which the papers
-don't have.
+"""A value of `stall_us` that is never reached. It disables pause detection, which the protocols in
+the papers don't have.
 """
 QUIET: Final = ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0)
 
@@ -157,7 +157,7 @@ class Load(Struct, frozen=True):
 
     datagrams: float
     busiest: float
-    """Datagrams of the busiest member."""
+    """Number of datagrams per second that the busiest member sends."""
 
 
 def load(members: int, seed: int, seconds: int) -> Load:
@@ -230,9 +230,9 @@ class Accusations(Struct, frozen=True):
 
     all: int
     healthy: int
-    """The part of that number that comes from unstressed observers."""
+    """Number of those declarations that unstressed observers made."""
     sent: int
-    """Datagrams of the whole cluster."""
+    """Number of datagrams that the whole cluster sent."""
 
 
 def accusations(stress: Stress, config: Config, seed: int) -> Accusations:

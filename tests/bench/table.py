@@ -24,8 +24,8 @@ PATIENCE_S = 3_600
 
 
 class Figure(Struct, frozen=True):
-    """A named figure in a benchmark's output. In `program`, `{n}` is replaced with the number of
-    rounds, and `{keys}` with the number of keys.
+    """Identifies one figure in a benchmark's output. In `program`, `{n}` is replaced with the
+    number of rounds, and `{keys}` with the number of keys.
     """
 
     program: str
@@ -38,7 +38,7 @@ class Row(Struct, frozen=True):
     key: str
     what: str
     ours: Figure
-    """The result, or the numerator of the result if `theirs` is set."""
+    """The figure to report. If `theirs` is set, this figure is divided by it."""
     goal: float
     more: bool = False
     """Whether the goal is a minimum instead of a maximum."""

@@ -67,9 +67,8 @@ def test_both_names_of_an_option_have_the_same_effect(
 def test_every_abbreviation_of_the_last_release_selects_the_same_option() -> None:
     checked = 0
     for command, arguments in json.loads(RELEASED_COMMANDS.read_text()).items():
-        if (
-            command == "kv update"
-        ):  # The saved list of a release's options lacks those that are added on demand.
+        # The saved option list of a release lacks the options that the parser adds on demand.
+        if command == "kv update":
             continue
         parser = parser_of(command)
         options = ["--help", *(name for name in arguments if name.startswith("--"))]

@@ -195,9 +195,8 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     crashed = run("room", at, "friday", "call", '{"crash": {}}')
     assert (crashed.returncode, crashed.stdout) == (1, b"")
     assert b"friday" in crashed.stderr
-    told = run_json(
-        "room", other, "friday"
-    )  # The command runs in a new process, which uses the cached table.
+    # The command runs in a new process, which reads the routing table from the cache.
+    told = run_json("room", other, "friday")
     assert told["reply"]["scores"] == {"ada": 10}
     assert told["token"]["number"] == 2
     found = run_json("rooms", other)

@@ -243,7 +243,7 @@ def test_concurrent_setup_waits_for_the_lock(checkout: Checkout) -> None:
     turn = checkout.root / ".venv-setup"
     turn.symlink_to(f"{os.getpid()}:{Path(sys.executable).name}")
     (checkout.bin / "sleep").unlink()
-    # The first setup finishes during the sleep.
+    # The stub for `sleep` removes the lock, as if the other setup had finished.
     checkout.tool("sleep", f"#!/bin/sh\nrm -f '{turn}'\n")
     ran = checkout.run()
     assert ran.returncode == 0
@@ -349,7 +349,8 @@ def test_docs_invoke_the_program_as_demo_sh() -> None:
     assert re.findall(r"(?m)^.*(?:`|\$ |exec )masterless [a-zW].*$", text) == []
     blocks = re.findall(r"(?ms)^ *```(\w*)\n(.*?)^ *```", text)
     code = "".join(body for language, body in blocks if language != "text")
-    code = code.replace("masterless completion fish", "")  # install.md has installed the command.
+    # This example may omit ./demo.sh, because the page has installed the command.
+    code = code.replace("masterless completion fish", "")
     assert "./demo.sh" in code
     assert re.findall(r"(?m)^ *masterless [a-z-].*$", code) == []
     called = set(re.findall(r"demo\.sh ([a-z]+)", text)) - {"test"}

@@ -234,7 +234,7 @@ def test_trickling_response_times_out(begun: bytes) -> None:
 def test_response_is_read_while_it_arrives_fast_enough(
     monkeypatch: pytest.MonkeyPatch, size: int, lasts_s: int
 ) -> None:
-    """One part of the response arrives each second, 20 times."""
+    """The server sends its response in 20 parts, one per second."""
     clock = [0.0]
 
     class Parts(RawIOBase):

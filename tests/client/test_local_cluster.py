@@ -56,7 +56,8 @@ async def test_subscriptions_and_rooms_survive_a_node(tmp_path: Path) -> None:
             assert (await client.call_room("a", 1)).value == 1
             assert (await anext(events)).json() == 1
             cluster.kill("n1")
-            await client.increment("k")  # The connection to n1 closed while the loop was blocked.
+            # The client doesn't know yet that n1 closed the connection.
+            await client.increment("k")
             await client.call_room("a", 2, idempotent=True)
             event = await anext(events)
             assert (event.json(), event.gap) == (2, True)
@@ -180,7 +181,7 @@ def test_dropped_clients_release_their_connections() -> None:
 async def test_ten_thousand_concurrent_puts_survive_a_paused_node() -> None:
     with masterless.LocalCluster(3) as cluster:
         async with cluster.async_client() as client, asyncio.timeout(300):
-            cluster.pause("n1")  # Only the first 100 calls may wait for this node.
+            cluster.pause("n1")  # Only the first 100 requests may wait for the paused node.
             keys = [f"key{number}" for number in range(10_000)]
             results = await asyncio.gather(*(client.put(key, key) for key in keys))
             assert [result.key for result in results] == keys

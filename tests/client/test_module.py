@@ -55,7 +55,8 @@ def test_each_public_name_is_importable_typed_and_documented() -> None:
     page = (ROOT / "docs/applications/python.md").read_text()
     for name in masterless.__all__:
         exported, own = getattr(masterless, name), vars(import_module(str(modules[name])))[name]
-        assert exported is own or exported.__bases__ == (own,)  # A substitute accepts old keywords.
+        # The exported class can be a subclass that accepts old keywords.
+        assert exported is own or exported.__bases__ == (own,)
         assert name in dir(masterless)
         assert f"`{name}`" in page
     assert not hasattr(masterless, "Clinet")

@@ -136,7 +136,8 @@ def test_repeat_of_an_applied_write_does_not_undo_later_writes(
     )
     result = lost_response.client.put("k", "old")
     assert other.get("k").values == (b"new",)
-    assert result.context != other.get("k").context  # The writer hasn't seen the new value.
+    # The writer's context must not cover the new value.
+    assert result.context != other.get("k").context
 
 
 def test_repeat_keeps_the_version_of_the_applied_attempt() -> None:
@@ -209,7 +210,8 @@ def test_forwarded_write_does_not_return_after_a_delete() -> None:
     replicas = owners(cluster, "k")
     client = cluster.client(next(name for name in cluster.nodes if name not in replicas))
     cluster.pause(replicas[0])
-    client.request("PUT", "/kv/k", b"v", accept=(200, 201))  # This request has no identifier.
+    # A raw request carries no write identifier.
+    client.request("PUT", "/kv/k", b"v", accept=(200, 201))
     client.delete("k")
     cluster.resume(replicas[0])
     settle(cluster)

@@ -21,7 +21,7 @@ RETIRABLE = (
 )  # fmt: skip
 NEVER_RETIRED = ("tui.sources.live", "tui.sources.simulated", "tui.draw.frame")
 
-# The shim gives this project's own modules the current objects. This function belongs to none.
+# The shim treats callers inside this project differently, so use a function that belongs to no module.
 _get_from_outside = eval("lambda owner, name: getattr(owner, name)", {})
 
 
@@ -88,10 +88,10 @@ def call_problem(callee: Any, words: list[str]) -> str:
 
 
 def problems(names: Path) -> Iterator[str]:
-    """Yield a line for each name in the list of a release that no longer works.
+    """Yield a message for each name of a release that no longer works.
 
-    A name of 04459d9 may raise an error that names its replacement. A retired helper that already
-    existed in 04459d9 needs such a row under its path in that release.
+    A name from release 04459d9 may instead raise an error that names its replacement. If a retired
+    helper already existed in 04459d9, its path in that release must raise such an error too.
     """
     exempt = retired()
     for line in names.read_text("utf-8").splitlines():

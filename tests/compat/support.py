@@ -118,7 +118,7 @@ def started(count: int, *args: object) -> Generator[list[Node]]:
 
 
 def json_keys(value: object, path: str = "") -> set[str]:
-    """Return the keys of a document with their types, such as `.nodes[].name text`."""
+    """Return the path and type of each key in a JSON document, such as `.nodes[].name text`."""
     keys = {path}
     if isinstance(value, dict):
         for key, inner in value.items():

@@ -38,7 +38,9 @@ WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(TOKEN_FILE)}
 
 
 def kept(release: Path) -> dict[str, Any]:
-    """Return an ETag and a context that a client kept, and the number of stored hints."""
+    """Return an ETag and a context that a client of the earlier release saved, and the number of
+    stored hints.
+    """
     return json.loads((release / "kept.json").read_text("utf-8"))
 
 

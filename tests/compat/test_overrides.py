@@ -189,7 +189,7 @@ def renamed_members() -> list[tuple[Any, str, str]]:
     for row in ROWS.values():
         if row.kind == "alias":
             place, _, old_name = row.place.rpartition(".")
-            old(place)  # adds the restored members
+            old(place)  # Importing the class by its old path adds the restored members.
             module, name = MOVED.locate(*place.split(":"))
             members.append((vars(import_module(module)).get(name), old_name, row.argument))
     return members
@@ -201,7 +201,7 @@ def test_every_renamed_method_and_property_can_be_overridden() -> None:
     methods = [
         (cls, old_name, new_name)
         for cls, old_name, new_name in renamed_members()
-        if isinstance(cls, type) and not hasattr(cls, "__members__")  # an enum is final
+        if isinstance(cls, type) and not hasattr(cls, "__members__")  # An enum can't be subclassed.
         if isinstance(getattr_static(cls, new_name, None), FunctionType | property)
     ]
     assert len(methods) > 100

@@ -1,4 +1,6 @@
-"""Restored names behave as they did. There is a sample of each kind of row and of each adapter."""
+"""Tests that restored names behave as in earlier releases, with one sample of each kind of table
+row and of each adapter.
+"""
 
 from __future__ import annotations
 

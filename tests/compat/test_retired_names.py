@@ -16,7 +16,9 @@ pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 LISTED = {line.split()[0] for line in (HERE / "retired.txt").read_text("utf-8").splitlines()}
 """The retired helpers, by their paths in release 72649a08."""
 REMOVED = {place for place, row in ROWS.items() if row.kind == "removed"}
-"""The same helpers by their paths in both releases, and those that only 04459d9 had."""
+"""The paths of the retired helpers in both earlier releases, and of the helpers that only 04459d9
+had.
+"""
 
 
 def test_every_retired_name_raises_an_error_that_names_its_replacement() -> None:

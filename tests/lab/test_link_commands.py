@@ -20,7 +20,7 @@ N1, N3 = NodeId("n1"), NodeId("n3")
 
 
 class Told:
-    """Three fake nodes that record the link cuts that they receive."""
+    """Three fake nodes that record the commands to cut links."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.cuts: dict[str, set[str]] = {}

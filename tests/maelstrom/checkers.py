@@ -22,7 +22,7 @@ class Verdict(Struct):
 
 
 class Element(Struct):
-    """The known history of one element, for `set-full`."""
+    """The events that `set-full` records for one element of the set."""
 
     known: JepsenOp | None = None
     """Time at which the element's add was acknowledged or a read first returned it."""

@@ -36,7 +36,7 @@ class Result(Struct):
     verdicts: dict[str, Verdict]
 
     def latency(self, quantile: str) -> int:
-        """A stable latency in ms."""
+        """A percentile of the time until an element is stable, in milliseconds."""
         found = self.verdicts["set-full"].notes["stable-latencies"]
         return cast("dict[str, int]", found)[quantile]
 

@@ -37,9 +37,9 @@ class Options(Struct, frozen=True):
     seconds: float = 10.0
     partition: bool = False
     interval_s: float = 10.0
-    """Mean duration of a partition and of the healthy period after it."""
+    """Mean duration of a network partition, and of the healthy period that follows it."""
     recovery_s: float = 10.0
-    """Recovery time before the final reads."""
+    """Time to wait after the last partition heals and before the final reads."""
     topology: str = "grid"
     seed: int = 1
 

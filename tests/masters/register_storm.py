@@ -36,8 +36,7 @@ KEYS = 3
 SERVES_WITHIN_US = 20 * SECOND
 STORM: tuple[FaultsName, ...] = ("kills", "pauses", "partitions", "lossy", "disks", "clocks")
 SPARED = ("join", "leave")
-"""Wipes and corruption affect only the schedule's victim, so a majority of disks always survives.
-"""
+"""Only one node's disk is ever wiped or corrupted, so a majority of the disks stays intact."""
 
 
 @dataclass
@@ -74,7 +73,8 @@ class Storm:
             if episode.kind not in SPARED
         ]
         found.sort(key=lambda e: (e.at, e.kind, e.subject))
-        # Each fault kind is scheduled at its full rate, so the combination uses every other fault.
+        # Each kind of fault has its own full schedule, so the combined schedule uses only every second
+        # fault.
         chosen = found[:: 1 + self.seed % 3]
         return tuple(replace(e, number=i) for i, e in enumerate(chosen, 1))
 

@@ -21,7 +21,7 @@ PATIENCE_US = 5 * SECOND
 
 
 class Mastered:
-    """Five founders that have formed a cluster and agreed on a master."""
+    """A simulated cluster of five founding nodes that have agreed on a master."""
 
     def __init__(self, kind: ArchitectureName, seed: int = 1, queue_max: int = 64) -> None:
         architecture = ArchitectureConfig(kind=kind, founders=FOUNDERS, queue_max=queue_max)

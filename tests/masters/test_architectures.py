@@ -81,7 +81,8 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
             them.world.kill("n1")
         live = [name for name in FOUNDERS if turn < 6 or name != "n1"]
         a, b = live[turn % len(live)], live[(turn + 1) % len(live)]
-        reads = read(a), read(b)  # both read the same version, so one write fails
+        # Both clients read the same version, so one of their conditional writes must fail.
+        reads = read(a), read(b)
         for name, before in zip((a, b), reads, strict=True):
             answer = them.ask(name, add(before)) if before is not None else None
             match answer:
@@ -405,7 +406,7 @@ def test_wiped_voter_has_no_vote_until_it_has_caught_up() -> None:
         them.world.wipe_disk(name)
         them.start(name)
     them.wait(6)
-    # With n5 down, n1, n2 and two wiped nodes don't form a majority of intact disks.
+    # n5 is down and two disks are wiped, so only n1 and n2 have intact disks, which is no majority.
     assert them.masters() == []
     them.start("n5")
     assert them.until(lambda: len(them.masters()) == 1, 8)
@@ -430,7 +431,8 @@ def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> No
     assert them.until(lambda: [them.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)
     counted = UpdateRequest(b"k0", CounterAdd(1))
     assert isinstance(them.ask("n4", counted), Refusal), "a plain value is there, and is not lost"
-    if name == "n1":  # a follower detects corruption only on a read
+    # Check only the master, because a follower detects corruption only when it reads the record.
+    if name == "n1":
         assert them.until(lambda: len({str(them.copies(n)) for n in FOUNDERS}) == 1, 20)
 
 

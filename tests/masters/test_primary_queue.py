@@ -83,7 +83,7 @@ def test_unbounded_queue_does_not_drain_faster_after_clients_time_out() -> None:
     asked = put(world, "n2", 2_000)
     world.run(1)
     before = waiting(world)
-    world.run(1.5)  # past the clients' deadline
+    world.run(1.5)  # Run until the clients' deadline has passed.
     assert "maybe written" in outcomes(world, asked)
     middle = waiting(world)
     world.run(1.5)

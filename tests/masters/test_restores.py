@@ -13,7 +13,9 @@ N1, N2, N3 = map(NodeId, THREE)
 
 
 def restore_n2_after_write(*, probe_seconds: float = 0, seed: int = 1) -> ThreeVoters:
-    """Return a cluster in which only n1 has a write. n2 is stopped, and has a copy from just before it."""
+    """Return a cluster in which only n1 has the latest write. n2 is stopped, and was backed up just
+    before that write.
+    """
     cluster = ThreeVoters(*THREE, seed=seed)
     assert cluster.masters() == [N1]
     backup = cluster.world.host(N2).disk.backup()

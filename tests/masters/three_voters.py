@@ -15,7 +15,7 @@ FIVE = (*THREE, "n4", "n5")
 
 
 class ThreeVoters(Mastered):
-    """Every node has all founders as its seeds."""
+    """Start the cluster. Each node uses all founding nodes as its seeds."""
 
     def __init__(self, *running: str, seed: int = 1) -> None:
         architecture = ArchitectureConfig("majority", THREE)
@@ -53,7 +53,7 @@ class ThreeVoters(Mastered):
         return state
 
     def serves(self, key: str, value: str) -> bool:
-        """Wait for a master, and return whether it has this value."""
+        """Wait until a master is elected, and return whether it stores this value."""
         return self.until(lambda: bool(self.masters()), 10) and (
             self.get(self.masters()[0], key) == value
         )

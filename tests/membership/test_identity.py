@@ -144,7 +144,7 @@ def test_rolling_upgrade_loses_no_members(monkeypatch: pytest.MonkeyPatch, seed:
         world.start(name)
         assert world.until(lambda: all(view(world, n) == set(A) for n in A), 20 * SECOND), name
         if index == 0:
-            # an old node crashes during the upgrade, and a new node joins
+            # During the upgrade, a node of the old release crashes and a new node joins.
             with monkeypatch.context() as old:
                 old.setattr(cluster.node, "ClusterIdentity", ReleaseWithoutIdentities)
                 world.kill("a3")
@@ -162,7 +162,8 @@ def test_two_old_clusters_stay_separate_after_their_first_start() -> None:
     found(world, B)
     stop(world, A)
     stop(world, B)
-    world.reuse_address("b2", "a3")  # One node is assigned the other's former address.
+    # A node of cluster B gets the former address of a node of cluster A.
+    world.reuse_address("b2", "a3")
     for name in (*A[:2], *B):
         world.start(name)
     world.run(world.now + 30 * SECOND)
@@ -209,7 +210,7 @@ def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
     later = claim("n2", epoch=EPOCH + 5)
     one.hear(packet("n2", Gossip(), later))
-    # The old `n2` still pings. It receives the newer membership record instead of an ack.
+    # The earlier process of n2 sends a ping. It receives the newer membership record instead of an ack.
     (said,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
     assert (said.address, said.packet.claims) == (Address("10.0.0.2:7000"), (later,))
     ours = claim("n1", epoch=EPOCH + 5)

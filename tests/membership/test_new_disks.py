@@ -142,7 +142,7 @@ def test_disk_restored_from_a_backup_is_rejected_and_resurrects_no_data() -> Non
     assert isinstance(read, ReadResponse)
     world.call("n1", DeleteRequest(KEYS[0], read.versions.context))
     world.run(5)
-    # In a backup of a running node, only the commit count shows that it is outdated.
+    # A backup of a running node can be recognized as outdated only by its commit count.
     running = deepcopy(here.disk)
     for key in KEYS[1:]:
         world.call("n1", PutRequest(key, b"later"))

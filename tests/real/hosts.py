@@ -214,7 +214,7 @@ class Clients:
         return list(await asyncio.gather(*map(count, self.clients)))
 
     async def whole(self) -> bool:
-        """Return whether every node sees all members alive and can write to all three owners."""
+        """Return whether every node sees all members as alive and can write to all three replicas."""
         if await self.alive() != [len(self.windows)] * len(self.windows):
             return False
         written = [
@@ -233,7 +233,7 @@ class Clients:
         return False
 
     async def write(self) -> None:
-        """Keep every link in use until cancelled."""
+        """Send writes through every node until cancelled, so that every link carries traffic."""
         turn = 0
         while True:
             turn += 1

@@ -33,7 +33,8 @@ async def test_no_write_is_acknowledged_while_the_fixed_master_is_down(
         await show.lab.kill(N1)
         before = show.quiz.acknowledged
         await show.until(lambda: show.quiz.failed + show.quiz.maybe > 60, "sixty failures")
-        assert show.quiz.acknowledged - before <= 1  # One response might be in flight.
+        # One acknowledgement might already have been in flight.
+        assert show.quiz.acknowledged - before <= 1
         assert len(show.lab.nodes.running()) == 2
         await show.lab.undo()
         await show.answers(20)

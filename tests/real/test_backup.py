@@ -99,7 +99,8 @@ def nodes(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Deployment
 
 def test_rolling_backup_keeps_what_was_acknowledged_before_it_began(nodes: Deployment) -> None:
     deleted = nodes.write("deleted", 20)
-    nodes.stop("n1")  # The first node to be copied misses changes, which other nodes keep as hints.
+    # n1 is backed up first, so it misses later writes, which other nodes store as hints.
+    nodes.stop("n1")
     before = nodes.write("before", 200)
     with nodes.client() as client:
         for key in deleted:

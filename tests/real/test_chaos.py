@@ -98,7 +98,9 @@ async def _end(on: Stage, act: Act) -> None:
 
 
 async def _whole(on: Stage, after: str, since: int) -> None:
-    """Wait for one view, no hints, no transfers, and hash trees found equal after `since`."""
+    """Wait until the nodes agree on membership, have no hints or transfers, and have reported equal
+    hash trees after `since`.
+    """
     await on.until(on.all_alive, f"after {after}: everyone agrees", MENDED_WITHIN_S)
     await on.until(lambda: on.hints() == 0, f"after {after}: hints drain", MENDED_WITHIN_S)
     await on.until(lambda: on.filling() == 0, f"after {after}: places are filled", MENDED_WITHIN_S)

@@ -134,6 +134,6 @@ def test_data_directory_in_use_is_rejected_with_one_line(tmp_path: Path) -> None
         owner = (Path(data) / "n1" / "lock").read_text()
         assert f" {owner}." in refused.stderr
         assert len(refused.stderr.splitlines()) == 1
-        # No node was started in the unused directories.
+        # The rejected command must not have started a node in any other directory.
         disks = sorted(path.name for path in Path(data).iterdir() if path.is_dir())
         assert disks == ["n1", "n2", "n3"]

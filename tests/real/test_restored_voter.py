@@ -66,7 +66,7 @@ def test_rejected_copy_catches_up_with_restored(voters: Voters, tmp_path: Path) 
     voters.kill("n3")
     shutil.copytree(tmp_path / "n3", tmp_path / "backup")
     voters.start("n3")
-    voters.kill("n2")  # The write then needs the acknowledgement of n3.
+    voters.kill("n2")  # With n2 down, the write needs an acknowledgement from n3.
     wait_until(lambda: voters.nodes["n1"].send("PUT", "/kv/k", b"v")[0] == 200)
     voters.start("n2")
     voters.kill("n3")

@@ -19,4 +19,6 @@ INVALID_ROOM_FILES: Final[list[tuple[bytes | None, str, str]]] = [
     ("x = 'Käse'".encode("cp1252"), "not-utf-8", "UTF-8"),
     (None, "rooms-unreadable", "No such file"),
 ]
-"""The content (None if the file is missing), the error kind, and a datum that the message contains."""
+"""Each case has the file's content (None if the file is missing), the expected error kind, and a
+value that the message must contain.
+"""

@@ -274,7 +274,7 @@ def test_a_quarantine_during_a_merge_keeps_the_calls_of_both_sides() -> None:
     show.say("n1", "r", {"run": "state['left'] = 1"})
     show.say("n4", "r", {"run": "state['right'] = 1"})
     for node, process in show.processes("r"):
-        process.retry_at = world.now + 60_000_000  # The merged state is not checkpointed in time.
+        process.retry_at = world.now + 60_000_000  # Delay the checkpoint of the merged state.
         for _ in range(STALLS):
             world.node(node).rooms.claims.user_rooms.failures.record_failure("r", KILLED, world.now)
     world.heal()

@@ -17,7 +17,7 @@ from tests.world import World
 
 @pytest.mark.slow
 def test_isolated_node_survives_thousands_of_pending_claims() -> None:
-    # Claims run one at a time, so that each rejection starts the next claim.
+    # Allow only one claim at a time, so that each rejected claim starts the next one.
     world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, claims_parallel=1)))
     world.until(world.agreed, 5, "a ring")
     node = world.node("n1")
@@ -80,7 +80,7 @@ def test_open_succeeds_during_a_concurrent_close(seed: int) -> None:
 
 @pytest.mark.slow
 def test_states_are_merged_even_if_the_result_exceeds_the_size_limit() -> None:
-    # The limit fits seven players, and the two sides together have more.
+    # The size limit allows seven players, and the merged state has more.
     small = replace(DEMO, rooms=replace(DEMO.rooms, state_bytes_max=420))
     world = World(5, config=small)
     world.until(world.agreed, 5, "a ring")

@@ -93,7 +93,7 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
         assert show.answer(other, "room-7", "ada") == 10
         owners = show.world.node(other).placement.ring.owners[partition]
         slow = next(n for n in owners if n not in (home, show.runner("room-7")))
-        show.world.pause(slow)  # Slow down the claim of the room name.
+        show.world.pause(slow)  # Pause a replica, which delays the claim of the room name.
         show.world.start(home, (other,))
         back = show.world.node(home)
         show.world.until(lambda node=back: "room-7" in node.rooms.running, 5, "it is home again")
@@ -112,7 +112,7 @@ def test_checkpoint_does_not_overwrite_unread_state_of_another_process() -> None
     asked = [show.answering("n1", "room-7", f"p{i}") for i in range(3)]
     show.world.until(lambda: set(asked) <= set(show.world.replies), 5, "they are answered")
     bring(show, "room-7", Token(1, NodeId("a9"), 1), "eve")
-    # Enough calls to finish one checkpoint and start another while the record is reread.
+    # Send enough calls that one checkpoint finishes and another starts while the record is read again.
     for number in range(3, 60):
         show.answering("n1", "room-7", f"p{number}")
         show.world.run(0.0005)

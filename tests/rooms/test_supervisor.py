@@ -1,4 +1,6 @@
-"""Tests of the supervisor's restart limits and escalation, and of state heirs."""
+"""Tests of the supervisor's restart limits and escalation, and of the processes that keep a crashed
+room's state.
+"""
 
 from __future__ import annotations
 

@@ -126,7 +126,8 @@ def test_subscribers_receive_only_committed_changes() -> None:
     world.partition((runner,), tuple(n for n in ("n1", "n2", "n3") if n != runner))
     alone = world.ask(runner, RoomRequest("r", "call", b"3"))
     world.run(1)
-    assert told() == [b"1", b"2"]  # The state isn't on a second disk yet.
+    # The new message is withheld, because the state isn't stored on a second disk yet.
+    assert told() == [b"1", b"2"]
     world.heal()
     world.until(lambda: alone in world.replies, 10, "an answer")
     assert isinstance(world.replies[alone], RoomResponse)
@@ -190,7 +191,8 @@ def test_failing_callback_changes_nothing_and_reports_the_source_line() -> None:
     for message, said in ((b'"exit"', "SystemExit: 3 "), (b'"shout"', "65,536")):
         with pytest.raises(CrashError, match=said):
             rooms.handle_call(after.state, message, MOMENT)
-    assert rooms.awake(after.state, MOMENT).state is after.state  # No checkpoint is needed.
+    # Waking the room doesn't change its state, so no checkpoint is needed.
+    assert rooms.awake(after.state, MOMENT).state is after.state
     assert rooms.awake(after.state, MOMENT).wakes == (RoomTimer("tick", 1_500_000),)
 
 

@@ -53,7 +53,7 @@ async def test_addressed_message_reaches_only_its_subscriber() -> None:
     a, _ = subscribers.listeners.open("news")
     b, _ = subscribers.listeners.open("news")
     subscribers.publish(5, to=2)
-    subscribers.publish(6, to=3)  # This subscriber no longer exists.
+    subscribers.publish(6, to=3)  # Subscriber 3 has already disconnected.
     subscribers.publish(7)
     assert (await numbers(a), await numbers(b)) == ([7], [5, 7])
 
@@ -83,7 +83,8 @@ async def test_active_subscriber_loses_nothing_in_a_catch_up_burst() -> None:
         found += await numbers(listener)
     assert found == list(range(600))
     subscribers.publish(*range(700))
-    assert (await listener.read())[0] == 100  # `kept_max` also bounds a burst.
+    # The queue limit `kept_max` also applies to a burst of messages.
+    assert (await listener.read())[0] == 100
 
 
 async def test_queue_is_bounded_in_bytes_and_keeps_the_newest_message() -> None:

@@ -58,7 +58,7 @@ def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
         partition = partition_of(key, config.ring.partitions)
         ranked = ring.preference_list(partition)
         if "n1" not in ranked[:3] or ranked[3] != "n5":
-            continue  # only keys for which n5 is the first fallback of n1
+            continue  # Use only keys for which n5 is the first fallback node of n1.
         answer = asked(world, "n5", PutRequest(key, b"v", w=3))
         if not isinstance(answer, WriteResponse) or answer.outcome != "ok":
             continue
@@ -184,7 +184,8 @@ def test_incident_closes_for_a_node_whose_leave_message_was_lost() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [450, 486])
 def test_replica_that_returns_late_in_a_read_does_not_count_as_queried(seed: int) -> None:
-    # Of two replicas with the write, one is silent and one returns just before the read completes.
+    # Two replicas have the write. One doesn't respond, and the other returns just before the read
+    # completes.
     result = run_trial(draw_options(seed, "hangs", 30 * SECOND))
     assert result.broken is None, result.broken.message
 

@@ -64,10 +64,10 @@ def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
 
     hand.begun = [
         begun("kill", 1, 3),
-        begun("kill", 10, 1),  # The node restarts before it must be detected.
+        begun("kill", 10, 1),  # This node restarts before the deadline for detecting its failure.
         begun("kill", 20, 4),
         begun("pause", 21, 1),  # This fault overlaps the previous kill.
-        begun("kill", 26, 3),  # The pause overlaps this kill too.
+        begun("kill", 26, 3),  # The previous pause also overlaps this kill.
         begun("kill", 40, 3),
     ]
 
@@ -76,7 +76,7 @@ def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
         return [kill.number for _, kill in found]
 
     world.run(start + 41 * SECOND)
-    assert clean() == [1]  # The last kill's deadline hasn't passed.
+    assert clean() == [1]  # The deadline for detecting the last kill hasn't passed yet.
     world.run(start + 42 * SECOND)
     assert clean() == [1, 40]
 

@@ -60,7 +60,8 @@ def test_lifeguard_has_fewer_false_positives_than_swim() -> None:
     found = {v: [accusations(stress, lifeguard(v), seed) for seed in (1, 2)] for v in tried}
     wrong = {variant: sum(run.all for run in runs) for variant, runs in found.items()}
     believed = {variant: sum(run.healthy for run in runs) for variant, runs in found.items()}
-    for count in (wrong, believed):  # Counts for all observers, and for healthy observers.
+    # Check the false positives of all observers, and then those of healthy observers.
+    for count in (wrong, believed):
         assert count["SWIM"] >= 100, count
         assert count["Lifeguard"] * 50 <= count["SWIM"], count
         assert count["LHA-Suspicion"] <= count["SWIM"], count

@@ -162,7 +162,7 @@ def test_vanished_machine_is_detected_later_than_a_crashed_process(silent: bool)
         return node.members.claims[N3].state is MemberState.DEAD
 
     world.kill("n3", silent=silent)
-    for number in range(20):  # Open stream connections to n3.
+    for number in range(20):  # These writes open TCP connections to n3.
         world.ask("n1", PutRequest(b"k%d" % number, b"v"), lambda _answer: None)
     world.run(world.now + 2 * SECOND)
     assert dead() is not silent

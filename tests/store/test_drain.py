@@ -65,7 +65,9 @@ def test_leaving_node_exits_only_after_its_data_is_readable_elsewhere(world: Wor
 
 
 def test_write_stored_only_on_the_leaving_node_survives() -> None:
-    """With three nodes, no node gains a partition, so no transfer fetches the write."""
+    """With three nodes, the other nodes already own every partition, so no transfer copies the
+    write.
+    """
     world = World(3)
     world.until(world.agreed, 5, "a ring")
     world.partition(("n3",), ("n1", "n2"))
@@ -73,7 +75,7 @@ def test_write_stored_only_on_the_leaving_node_survives() -> None:
         assert put(world, "n3", b"alone%d" % i, b"v", w=1).replicas == ("n3",)
     world.heal()
     world.hosts[NodeId("n3")].disk.durable.hints.clear()
-    world.kill("n3")  # removes the hints, so that only the records remain
+    world.kill("n3")  # The restart discards the hints in memory, so that only the records remain.
     world.start("n3")
     world.until(world.agreed, 10, "one view")
     request = world.ask("n3", LeaveCommand())

@@ -17,7 +17,7 @@ def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None
     keys = (b"k%d" % number for number in range(999))
     key = next(k for k in keys if "n1" not in ring.owners[partition_of(k, ring.partitions)])
     owners = ring.owners[partition_of(key, ring.partitions)]
-    for owner in owners:  # forwards are recorded as sent, but get no responses
+    for owner in owners:  # Cut the return path, so that the forwarded writes get no responses.
         world.cut(owner, "n1")
     request = world.ask("n1", PutRequest(key, b"v"))
     world.run(0.4)

@@ -140,7 +140,7 @@ def test_no_replica_is_dropped_while_an_owner_is_down() -> None:
     world.until(lambda: len(world.node("n1").placement.ring.members) == 5, 10)
     world.kill("n5")
     before = {key: holders(world, key) - {NodeId("n5")} for key in keys(120)}
-    world.run(6)  # shorter than the eviction timeout
+    world.run(6)  # Wait for less than the eviction timeout, so that n5 stays on the ring.
     foreign = [key for key in keys(120) if "n5" in world.owners(key)]
     assert foreign
     for key in foreign:

@@ -508,7 +508,7 @@ def test_node_that_returns_during_a_read_is_still_listed_as_unreachable(
     world.run(split_s)
     keys = [key for i in range(10) if write(world, "n4", key := b"key%d" % i, b"v").outcome == "ok"]
     world.heal()
-    world.cut("n3", "n1")  # reads wait for this node while the others return
+    world.cut("n3", "n1")  # Reads keep waiting for n3 while the other replicas return.
     reads: list[RequestId] = []
     for _ in range(100):
         reads += [world.ask("n1", GetRequest(key)) for key in keys]

@@ -79,7 +79,7 @@ class Churn:
     def sees(self, at: NodeId, key: bytes) -> bool:
         answer = self.world.call(at, GetRequest(key))
         if not isinstance(answer, ReadResponse):
-            return True  # a rejection is not a stale read
+            return True  # A rejected read doesn't count as a stale read.
         return any(s.value == key * 4 for s in answer.versions.siblings)
 
 
@@ -95,7 +95,7 @@ def test_no_acknowledged_write_is_lost_or_hidden_during_churn(seed: int) -> None
     world.until(world.agreed, 60, "calm")
     world.run(1)
     churn.count()
-    assert len(churn.acked) >= 175  # the last requests to a leaving node might get no response
+    assert len(churn.acked) >= 175  # Allow for requests to a leaving node that get no response.
     assert churn.stale == 0
     for key in churn.acked:
         assert churn.sees(churn.rng.choice(churn.present()), key), key
@@ -108,7 +108,9 @@ def ring_of(*names: str) -> Ring:
 
 
 def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> None:
-    """The former owner missed the writes under the intermediate ring, which later owners need."""
+    """The former owner missed the writes that were made between two ring changes, and later owners
+    need those writes.
+    """
     world = World(4, config=SLOW)
     world.until(world.agreed, 20, "a ring")
     source = world.node("n1").transfers.source

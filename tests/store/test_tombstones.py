@@ -110,7 +110,8 @@ def test_down_member_blocks_reaping_and_is_reported(world: World) -> None:
     at = world.live()[0].name
     world.until(lambda: world.all_see(gone, MemberState.DEAD), 5)
     delete(world, at, key)
-    world.run(4 * GRACE_S)  # past the grace period and the member's removal from the ring
+    # Run until the grace period has passed and the member is removed from the ring.
+    world.run(4 * GRACE_S)
     assert world.sees(at, gone) is MemberState.REMOVED
     assert holders(world, key) != []
     assert world.told(TombstonesReaped) == []

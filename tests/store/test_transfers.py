@@ -87,7 +87,7 @@ def test_transfer_without_a_limit_is_not_throttled() -> None:
 
 
 def test_transfer_resumes_after_the_last_durable_key_when_the_source_fails() -> None:
-    world = loaded(slow(), nodes=2)  # both nodes are needed as sources
+    world = loaded(slow(), nodes=2)  # The new node must copy partitions from both existing nodes.
     world.start("n3", ("n1",))
     world.until(lambda: any(r.keys > 20 for r in running(world, "n3")), 10)
     source = next(r for r in running(world, "n3") if r.keys > 20).source
@@ -138,7 +138,7 @@ def test_progress_under_an_older_ring_is_discarded_after_a_restart() -> None:
     world.until(lambda: any(r.keys > 30 for r in running(world, "n4")), 10)
     world.start("n5", ("n1",))
     world.until(lambda: "n5" in world.node("n4").placement.ring.members, 5)
-    world.run(0.0015)  # The new ring is on disk, but no transferred page is yet.
+    world.run(0.0015)  # At this moment, n4 has stored the new ring but no transferred data.
     world.kill("n4")
     told = len(world.facts)
     world.start("n4")

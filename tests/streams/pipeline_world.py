@@ -72,7 +72,7 @@ def rows(world: World, index: int, name: str = "quiz") -> list[StageRow]:
 
 
 class Books:
-    """The counters of all stages, accumulated across restarts."""
+    """The item counters of all pipeline stages, accumulated across node restarts."""
 
     def __init__(self, world: World) -> None:
         self._world = world

@@ -1,4 +1,4 @@
-"""Shrinks the bundled rehearsal without changing its facts or marks.
+"""Shrinks the bundled recording of the talk without changing its facts or marks.
 
 Run `python -m tests.talk.compact_recording` after you record the talk again. A recorder stores a
 snapshot every few seconds and compresses quickly. The stage seeks only to the start of a slide, so
@@ -31,7 +31,7 @@ from tui.view.model import ClusterView
 
 BUNDLED_RECORDING = Path(BUNDLED_DECK).with_suffix(".rec")
 FOLD_FACTS_MAX = 2 * VIEW_FACTS
-"""Number of facts that the stage may have to fold when it enters a slide."""
+"""Maximum number of facts between a snapshot and the start of a slide."""
 
 
 def compact(path: Path) -> None:

@@ -172,7 +172,7 @@ async def test_action_replays_exactly_to_its_end(made: tuple[Path, DeckReport]) 
     backend = RecordedBackend(whole, read(TWO), {}, clock_ns=lambda: next(clock))
     backend.seek(2)
     (act,) = getattr(backend, "_pending_actions")  # noqa: B009
-    act.done_t = act.t + 1_000  # The duration of a real kill.
+    act.done_t = act.t + 1_000  # Give the action the duration of a real kill.
     await backend.perform(Act("kill", ("n3",)), print)
     assert backend.now == act.done_t
     await backend.stop()

@@ -1,7 +1,7 @@
 """A scripted cluster that generates consistent facts in virtual time.
 
-It tracks beliefs, hint counts and sequence numbers. A story (`tests.tui.story`) decides what
-happens and when.
+It tracks each node's membership view, hint counts and sequence numbers. A scenario in
+`tests.tui.story` decides what happens and when.
 """
 
 from __future__ import annotations
@@ -222,7 +222,9 @@ class Teller:
     def spread(
         self, at: int, claim: Claim, steps: list[tuple[int, str, str]], via: Via = "gossip"
     ) -> None:
-        """Spread a claim. Each step is (delay in ms, receiver, sender), with "" for own detection."""
+        """Spread a membership update. Each step is (delay in ms, receiver, sender). An empty sender
+        means that the receiver detected the change itself.
+        """
         own: Via = "probe" if claim.state is SUSPECT else "timer"
         for delay, node, teller in steps:
             self.believe(

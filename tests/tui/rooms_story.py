@@ -1,4 +1,4 @@
-"""Stories in which a scripted cluster (`tests.tui.narrator`) opens, moves and loses rooms.
+"""Scenarios in which a scripted cluster (`tests.tui.narrator`) opens, moves and loses rooms.
 
 For example, `view_at(EMPTYING, fallen)` has forty rooms, shortly after n4 was killed.
 """
@@ -148,19 +148,23 @@ def _fallen(count: int) -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def fallen() -> tuple[Fact, ...]:
-    """Return a story with forty rooms, in which n4 is killed and its rooms restart elsewhere."""
+    """Return the facts of a cluster with forty rooms, in which n4 is killed and its rooms restart
+    elsewhere.
+    """
     return _fallen(40)
 
 
 @lru_cache(maxsize=1)
 def thousand() -> tuple[Fact, ...]:
-    """Return the story of `fallen` with a thousand rooms."""
+    """Return the facts of the scenario `fallen`, but with a thousand rooms."""
     return _fallen(1_000)
 
 
 @lru_cache(maxsize=1)
 def drained() -> tuple[Fact, ...]:
-    """Return a story with forty rooms, in which n4 hands off its rooms and rooms on n1 crash."""
+    """Return the facts of a cluster with forty rooms, in which n4 hands off its rooms and rooms on
+    n1 crash.
+    """
     teller = settled(40)
     for index, room in enumerate(teller.held_by(N4)):
         teller.hand(room, teller.home(room, (N4,)), KILLED + index * 25 * MS, (6 + index) * MS)
@@ -178,7 +182,7 @@ def drained() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def twins() -> tuple[Fact, ...]:
-    """Return a story of a network split, in which both sides run every room.
+    """Return the facts of a network split, in which both sides run every room.
 
     After the heal, the instance with the higher fencing token remains.
     """

@@ -90,5 +90,5 @@ def death() -> Scene:
 
 
 def looked(scene: Scene, **how: Any) -> Scene:
-    """Return the scene with other fields in its selection."""
+    """Return a copy of the scene in which the given fields of the selection are replaced."""
     return replace(scene, story_selection=replace(scene.story_selection, **how))

@@ -21,7 +21,7 @@ from cluster.values.versions import (
 
 
 class Replicas:
-    """Three replicas of one key, and a client's history of what superseded what."""
+    """Three replicas of one key, and a record of which writes superseded which earlier writes."""
 
     def __init__(self) -> None:
         self.held: list[Record | None] = [None, None, None]
@@ -56,7 +56,9 @@ class Replicas:
         self.held[target] = Record(merged, held.local_actor if held is not None else "")
 
     def hand_off_and_forget(self, source: int, target: int) -> None:
-        """Deliver a fallback node's record and drop it. The node can store the key again later."""
+        """Deliver a fallback node's record to a replica, and delete it from the fallback node,
+        which can store the key again later.
+        """
         self.sync(source, target)
         self.held[source] = None
 

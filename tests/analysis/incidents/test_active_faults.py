@@ -1,4 +1,4 @@
-"""Tests of the per-node state from which incidents are derived."""
+"""Tests of the record of each node's active faults, from which incidents are derived."""
 
 from __future__ import annotations
 

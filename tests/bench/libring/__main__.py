@@ -70,7 +70,7 @@ CONFIGURATIONS: Final = {
 
 
 class Drill:
-    """The rounds of one configuration."""
+    """Runs the restart rounds for one libring configuration."""
 
     def __init__(self, cluster: Beams, release: Path, configuration: Configuration) -> None:
         self.totals = Counter[str]()
@@ -79,7 +79,7 @@ class Drill:
         self._configuration = configuration
         self._nodes: dict[str, Beam] = {}
         self._is_refused = configuration.accepts_inspector and configuration.adds_hidden_nodes
-        """Whether the inspector must give up, because the rings add it whenever it connects."""
+        """Whether the inspector must stay disconnected, because libring would add it to the rings."""
 
     async def boot(self, names: tuple[str, ...], delay_s: int) -> None:
         """Start the nodes, or kill and restart them, and wait until they have booted."""
@@ -109,7 +109,8 @@ class Drill:
             self.totals["restarts"] += 1
             self.totals["reconnected"] += await self._await_connections(inspector)
             _, failed = await self._counts(names)
-            # Without a peer, a ring can start just while the inspector reads the boot's progress.
+            # If all nodes restart, a ring can start while the inspector is connected to read the boot
+            # progress.
             is_probed = names == NODES and delay_s > BOOT_WAIT_S
             self.totals["rings started during a probe"] += is_probed and failed > 0
             self.totals["failed during a probe" if is_probed else "failed after a restart"] += (

@@ -107,7 +107,7 @@ def nodes() -> Generator[list[dict[str, Any]]]:
         [*COMMAND, "up", "4", "--json"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
-        stderr=subprocess.DEVNULL,  # `up` reports the killed node on stderr.
+        stderr=subprocess.DEVNULL,  # Discard the message that `up` prints when a node is killed.
     ) as process:
         assert process.stdout is not None
         try:

@@ -57,7 +57,7 @@ def test_dead_node_that_accepts_connections_is_reported_as_paused(
 def test_failing_http_api_is_retried_before_it_is_reported(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """n2 is slow, n3 hangs, and n1 considers both alive."""
+    """n2 responds slowly and n3 doesn't respond, but n1 reports both nodes as alive."""
     monkeypatch.setattr(cluster_queries, "RETRY_DELAY_S", 0.0)
     asked: list[tuple[str, bool]] = []
 

@@ -72,7 +72,7 @@ def test_majority_is_linearizable_with_concurrent_writers(seed: int) -> None:
     found = split("majority", seed)
     assert found.single.answer == "yes"
     assert found.single.operations > 50
-    assert found.commit_terms >= 2  # the partition deposed the master
+    assert found.commit_terms >= 2  # The partition must have caused a change of master.
 
 
 @pytest.mark.slow

@@ -38,7 +38,8 @@ def test_cluster_is_unavailable_while_its_only_master_is_dead(
     alive = {each.node for each in found.asked if each.tried > 10}
     assert alive == {"n2", "n3", "n4", "n5"}
     assert found.measures.longest_outage.us > 8_000_000
-    assert found.strip[-1].share == 1.0  # the master was restarted
+    # All requests succeed again after the master has restarted.
+    assert found.strip[-1].share == 1.0
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
 
 

@@ -28,7 +28,8 @@ def history(
         name = AUTHORS[who % len(AUTHORS)]
         if broadcasts:
             wanted = broadcasts[which % len(broadcasts)]
-            for broadcast in broadcasts:  # Deliver the broadcast with its dependencies.
+            # Deliver the chosen broadcast and every broadcast that it depends on.
+            for broadcast in broadcasts:
                 if broadcast.dot == wanted.dot or broadcast.dot in before[wanted.dot]:
                     orders[name].receive(broadcast)
                     seen[name].add(broadcast.dot)

@@ -199,7 +199,8 @@ def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> No
 
 def test_partitions_balance_load_better_than_one_token_per_node() -> None:
     wrong, right = values(judged(run_experiment("one-token", SEED)), "max-load")
-    assert wrong == pytest.approx(2.28, abs=0.25)  # 1 + 1/2 + 1/3 + 1/4 + 1/5
+    # The expected load of the busiest of five nodes is 1 + 1/2 + 1/3 + 1/4 + 1/5.
+    assert wrong == pytest.approx(2.28, abs=0.25)
     assert 1 <= right < 1.2
 
 

@@ -24,7 +24,7 @@ OPENING = 64
 
 
 class Room:
-    """The players' record of one room."""
+    """The answers that the players have sent to one room, with their outcomes."""
 
     def __init__(self, name: str) -> None:
         self.name = name

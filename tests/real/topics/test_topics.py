@@ -26,7 +26,7 @@ WITHIN_S = 30.0
 
 
 class Hall:
-    """All subscribers, and the traffic that the nodes report."""
+    """The subscribers on all nodes, and the message counts that the nodes report."""
 
     def __init__(self) -> None:
         self.frames: list[tuple[NodeId, dict[str, object]]] = []

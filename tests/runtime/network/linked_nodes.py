@@ -93,7 +93,7 @@ class Exchange:
 async def exchanges(
     *names: str, rings: dict[str, Keyring] | None = None, compound: bool = True
 ) -> AsyncGenerator[list[Exchange]]:
-    """Yield started exchanges in address order.
+    """Yield started transports, ordered by address.
 
     `rings` has the keyring of each node that uses one. `compound` sets whether the nodes accept
     `Compound` packets.

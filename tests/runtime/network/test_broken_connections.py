@@ -89,7 +89,9 @@ def serve_clients(node: Exchange, sink: FakeNode) -> None:
 async def break_after(
     relay: Relay, steps: int, chunk_bytes: int, how: Break, is_complete: Callable[[], bool]
 ) -> bool:
-    """Break both sides of the relay's connection after `steps`. Return whether the exchange was complete."""
+    """Break both sides of the relayed connection after `steps` steps. Return whether the request
+    and its response were delivered.
+    """
     assert steps < STEPS_MAX
     with closing(relay):
         for _ in range(steps):
@@ -217,7 +219,8 @@ def test_datagram_socket_works_after_send_errors(loop: str, keyring: Keyring | N
             closed_port = addresses.bound_address(unused)
         rings = {"a": keyring, "b": keyring} if keyring else None
         async with exchanges("a", "b", rings=rings) as (a, b):
-            for address in (closed_port, Address("127.0.0.1:0")) * 3:  # ICMP error and EINVAL
+            # The first address causes an ICMP error, and the second causes EINVAL.
+            for address in (closed_port, Address("127.0.0.1:0")) * 3:
                 a.datagrams.send(b.name, address, ping(a.name, 1))
                 await turns(3)
             a.send_datagram(b, 2)

@@ -345,7 +345,7 @@ async def test_nodes_with_a_different_secret_are_rejected_with_a_reason(
 
 async def test_client_is_disconnected_when_its_secret_is_removed(tmp_path: Path) -> None:
     class Reader:
-        """A node's side of a client's connection."""
+        """The server side of a client's connection to a node."""
 
         ends = 0
 

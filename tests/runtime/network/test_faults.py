@@ -81,7 +81,7 @@ async def test_delay_preserves_order() -> None:
         for number in range(1, 6):
             a.send(b, number)
         a.faults.apply(TransportFault("heal"))
-        a.send(b, 6)  # Queued behind the delayed frames, as in a TCP stream.
+        a.send(b, 6)  # This frame queues behind the delayed frames, as in a TCP stream.
         await soon(lambda: len(b.numbers) == 7)
         assert b.numbers == list(range(7))
         assert monotonic() - began >= 0.039
@@ -95,7 +95,7 @@ async def test_frames_delayed_by_loss_are_sent_soon_after_healing(
         a.send(b, 0)
         await soon(lambda: b.numbers == [0])
         a.faults.apply(TransportFault("loss", fraction=1.0))
-        a.send(b, 1)  # Would be sent after 12.6 s.
+        a.send(b, 1)  # With total packet loss, this frame would be delayed by 12.6 s.
         a.faults.apply(TransportFault("heal"))
         a.send(b, 2)
         a.links.on_faults_changed()

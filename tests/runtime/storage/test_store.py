@@ -122,7 +122,7 @@ async def test_commit_after_a_large_batch_is_delayed_to_gather_more_writes(disk:
     assert disk.persisted == [1, 5]
     commit()
     await soon(lambda: disk.persisted == [1, 5, 8])
-    await disk.write(9)  # Three writes are not a large batch.
+    await disk.write(9)  # A batch of three writes is too small to delay the next commit.
     assert len(waiting) == 1
 
 
@@ -244,7 +244,8 @@ async def test_failed_write_is_rolled_back_and_later_writes_succeed(
 
     monkeypatch.setattr(Store, "_write", full)
     disk.store.persist(2, (put(b"k", b"new"), put(b"fresh"), PutMeta("m", b"x")))
-    disk.store.persist(3, (DropRecord(3, b"k"),))  # Depends on the write that will fail.
+    # This write depends on the previous write, which will fail.
+    disk.store.persist(3, (DropRecord(3, b"k"),))
     assert disk.store.keys(3) == 1
     await soon(lambda: len(disk.refused) == 2)
     assert [token for token, _ in disk.refused] == [2, 3]
@@ -452,7 +453,7 @@ def test_node_wiped_and_restarted_within_a_second_gets_a_higher_epoch(
     store = Store(tmp_path / "lost", "n1", "test", 64)
     store.close()
     while clock.wall_ms() == store.epoch:
-        pass  # Waits less than a millisecond, which is faster than any process start.
+        pass  # Wait for the next millisecond. A real process takes longer than that to start.
     again = Store(tmp_path / "new", "n1", "test", 64)
     again.close()
     assert before <= store.epoch < again.epoch < before + 60_000
@@ -668,7 +669,8 @@ def test_store_that_lacks_used_pages_is_rejected_and_left_unchanged(
     rng = Random(1)
     with lmdb.Environment(str(tmp_path), max_dbs=3, sync=False) as env:
         records = env.open_db(b"records")
-        for _ in range(400):  # Small commits reuse pages, so the root is not at the end.
+        # Small commits reuse free pages, so the root page isn't at the end of the file.
+        for _ in range(400):
             with env.begin(write=True) as txn:
                 txn.put(rng.randbytes(18), b"v" * 200, db=records)
     file = tmp_path / "data.mdb"

@@ -47,7 +47,7 @@ KEY, RAW = "r1", b"r1"
 
 
 class Injected:
-    """A fault injector that did nothing, or destroyed every disk."""
+    """A fake fault injector, which reports either that no disk was destroyed or that all were."""
 
     def __init__(self, lost: bool) -> None:
         self.lost = lost
@@ -216,7 +216,8 @@ def acknowledge_too_early() -> InvariantBrokenError:
     partition = partition_of(RAW, DEMO.ring.partitions)
     write = (PutRecord(partition, RAW, Record(versions)),)
     made.hosts[N1].disk.durable.apply(write)
-    made.hosts[N2].disk.persist(Persist(999, write))  # The write is not durable yet.
+    # n2 has received the write, but hasn't persisted it yet.
+    made.hosts[N2].disk.persist(Persist(999, write))
     error = finds("durability", lambda: answers.wrote(op, response))
     made.hosts[N2].disk.durable.apply(write)
     answers.wrote(op, response)
@@ -386,7 +387,8 @@ def test_missing_or_unclosed_incident_is_detected() -> None:
     finds("detection", lambda: judge.check_detection("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
-    made.run(made.now + 2 * SECOND)  # The fault is reported but not injected.
+    # The kill is only reported, so the node keeps running and is never detected as dead.
+    made.run(made.now + 2 * SECOND)
     finds("detection", lambda: judge.check_detection("n3", killed_at, SECOND))
 
 

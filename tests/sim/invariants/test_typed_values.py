@@ -60,7 +60,7 @@ class Story:
 
 
 def finds(act: Callable[[], object], code: ViolationCode, *data: str, **numbers: int) -> str:
-    """Check the violation that `act` raises and the data in its message. Return the message."""
+    """Check that `act` raises the expected violation with the expected data, and return its message."""
     with pytest.raises(InvariantBrokenError) as caught:
         act()
     error = caught.value
@@ -108,7 +108,7 @@ def test_read_above_the_possible_total_is_detected_immediately() -> None:
         story.judge.was_told(read, ReadResponse(made(CounterAdd(total)), PROOF, 2))
 
     told(5)
-    told(1)  # A replica may be stale during the workload.
+    told(1)  # A read during the workload may return an outdated value.
     finds(lambda: told(6), "counter-out-of-range", low=0, high=5)
 
 

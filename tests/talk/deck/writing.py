@@ -12,7 +12,7 @@ from talk.deck.parser import read_deck
 
 @dataclass(frozen=True)
 class Measure:
-    """The part of a measure that the deck parser uses."""
+    """A fake measure, with only the attributes that the deck parser uses."""
 
     args: tuple[str, ...] = ()
     unit: str = ""

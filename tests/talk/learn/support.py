@@ -1,4 +1,4 @@
-"""A short lesson, and a reader who works through a tutorial on simulated nodes."""
+"""A short test lesson, and helpers that press a student's keys in a tutorial on simulated nodes."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def run_command(*arguments: str) -> int:
 
 
 class SlowBackend(SimulatedLessonBackend):
-    """A simulation that leaves CPU time for the app."""
+    """A simulation that runs slowly enough to leave CPU time for the Textual app."""
 
     async def pass_time(self, duration_us: int) -> None:
         await asyncio.sleep(0.01)

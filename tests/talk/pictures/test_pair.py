@@ -18,7 +18,7 @@ from tui.scene import Scene
 from tui.view.model import ClusterView
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")
-"""Pairs that run quickly and differ from each other."""
+"""A sample of do/don't pairs that run quickly and have different kinds of results."""
 SIZES = [(116, 26), (56, 14)]
 
 

@@ -1,4 +1,4 @@
-"""Tests of the phone picture, which shows the result of the last audit."""
+"""Tests of the slide picture of a phone, which shows the result of the last audit."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ WITHIN_S = 30.0
 
 
 class Easel:
-    """A fake stage that holds one frame."""
+    """A fake of the talk's stage that always shows one frame."""
 
     def __init__(self) -> None:
         self.frame = Frame(60, 12)
@@ -41,7 +41,7 @@ async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[AudiencePage, E
 
     async def run() -> None:
         while True:
-            # A stage creates a new frame even when nothing has changed.
+            # Copy the frame, because a real stage creates a new frame even when nothing has changed.
             easel.frame = easel.frame.copy()
             page_server.send_current_screen()
             await asyncio.sleep(1 / 30)

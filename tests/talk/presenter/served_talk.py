@@ -100,7 +100,7 @@ class Hand:
         self.pressed: list[tuple[PresenterCommand, int]] = []
 
     def press(self, do: PresenterCommand, slide: int = 0) -> None:
-        """Apply a key press as a stage does."""
+        """Apply a key press in the same way as the talk's stage app."""
         self.pressed.append((do, slide))
         match do:
             case "next":
@@ -120,7 +120,7 @@ class Hand:
 
 
 class PresentedTalk:
-    """A performance in virtual time, whose wall clock follows the cluster's clock."""
+    """A running talk in virtual time, whose wall clock follows the cluster's clock."""
 
     def __init__(self, pace: TalkTimings = UNKNOWN, deck: Deck | None = None) -> None:
         self.backend = SimulatedBackend(7)

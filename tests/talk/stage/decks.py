@@ -30,7 +30,7 @@ def cue(*steps: Step, on: Trigger | None = None, alias: str = "") -> Cue:
 
 
 def so(name: str) -> Predicate:
-    """Return a predicate that a `Board` can make true."""
+    """Return a condition that a test can make true by adding its name to `Board.true`."""
     return Predicate(name, text=name)
 
 
@@ -72,7 +72,7 @@ class Board:
         self.take(self.director.step_backward(self.moment))
 
     def again(self) -> None:
-        """Restart the slide with a new cluster."""
+        """Restart the current slide with a new cluster."""
         self.take(self.director.restart_slide(self.moment))
 
     def passes(self, us: int = 40 * MS) -> None:

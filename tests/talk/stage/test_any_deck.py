@@ -1,4 +1,6 @@
-"""Property tests that the director never raises, hangs or injects a fault unprompted."""
+"""Property tests that the director, which runs a deck's cues, never raises, hangs or injects a
+fault without a key press.
+"""
 
 from __future__ import annotations
 

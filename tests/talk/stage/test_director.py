@@ -1,4 +1,6 @@
-"""Tests of the director: key presses, cue sequencing, waits and backward navigation."""
+"""Tests of the director, which runs a deck's cues: key presses, the order of cues, waits and
+backward navigation.
+"""
 
 from __future__ import annotations
 
@@ -254,7 +256,7 @@ def test_equal_requirements_reuse_the_cluster_unless_it_has_faults() -> None:
 
 def test_wait_is_not_evaluated_before_its_slide_is_entered() -> None:
     board = on(slide(1, need=FIVE), slide(2, cue(Wait(so("x"), SECOND), Say("too early"))))
-    board.true.add("x")  # The condition is left over from the previous slide.
+    board.true.add("x")  # The condition is still true from the previous slide.
     board.take(board.director.step_forward(board.moment))
     assert isinstance(board.orders[-1], Enter)
     assert board.states == ["pending"]

@@ -1,4 +1,4 @@
-"""Tests of the pair workers, which are limited by CPU time instead of wall time."""
+"""Tests of the processes that run do/don't pairs. Their limit is CPU time instead of elapsed time."""
 
 from __future__ import annotations
 

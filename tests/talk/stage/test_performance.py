@@ -1,4 +1,4 @@
-"""Tests of a performance on simulated nodes: cluster changes, cancellation and errors."""
+"""Tests of a running talk on simulated nodes: cluster changes, cancellation and errors."""
 
 from __future__ import annotations
 

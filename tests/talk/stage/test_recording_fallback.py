@@ -42,7 +42,7 @@ class Lame(SimulatedBackend):
 
 
 async def on(path: Path, backend: SimulatedBackend) -> Performance:
-    """Return a performance at the second slide, just after n3 was killed."""
+    """Return a running talk at its second slide, just after n3 was killed."""
     told = Performance(DECK, backend)
     told.recording = open_recording(path, DECK, real_time=False)
     told.go_to_slide(1)
@@ -57,7 +57,7 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
 
 
 async def play(told: Performance, us: int) -> None:
-    """Advance the clock of the performance."""
+    """Advance the clock of the running talk."""
     for _ in range(us // (50 * MS)):
         await told.settled()
         await told.backend.pass_time(50 * MS)

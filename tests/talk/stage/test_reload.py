@@ -22,7 +22,7 @@ def slides(*titles: str, body: str = "text") -> str:
 
 
 class EditedTalk:
-    """A performance that is on the second slide of a deck file."""
+    """A running talk that shows the second slide of a deck file."""
 
     def __init__(self, folder: Path, text: str) -> None:
         self.path = folder / "deck.md"

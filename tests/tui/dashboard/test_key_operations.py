@@ -130,9 +130,9 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
 
     def changed() -> None:
         changes.append(None)
-        if (
-            len(changes) == 3
-        ):  # The key was selected, its replicas were read, and the polling round ended.
+        # The three changes are the key's selection, the read of its replicas, and the end of the
+        # polling round.
+        if len(changes) == 3:
             round_ended.set()
 
     inspector = key_inspector.KeyInspector(changed)

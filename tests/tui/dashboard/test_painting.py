@@ -17,7 +17,7 @@ from tui.dashboard.pacing import SLOW_MODULES, PAINTERS, import_painters
 import_painters()
 assert all(module in sys.modules for module in (*PAINTERS.values(), *SLOW_MODULES))
 from cluster.api.http_client import HttpApiClient
-async def create_client():  # As on the Keys tab. The client sends no request.
+async def create_client():  # The Keys tab creates this client too. The client sends no request.
     await HttpApiClient(("127.0.0.1", 1), token="", tls=False).close()
 loaded = set(sys.modules)
 asyncio.run(create_client())

@@ -209,7 +209,8 @@ from tui.app import leave_on_signal
 
 async def main():
     signal.signal(signal.SIGHUP, signal.SIG_IGN)
-    leave_on_signal(lambda: None)  # Like an app whose writer thread has died.
+    # The callback doesn't exit, like an app whose writer thread has died.
+    leave_on_signal(lambda: None)
     print("ready", end="", flush=True)
     await asyncio.Event().wait()
 

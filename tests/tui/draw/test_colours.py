@@ -89,7 +89,8 @@ def test_every_text_role_has_enough_contrast_on_every_muted_background(
     theme = Theme(depth, palette)
     colours = COLOURS[palette]
     roles = [r for r in colours.roles if not r.endswith(".bg") and r not in DECORATION]
-    roles = [role for role in roles if role not in ("badge", "frozen")]  # Own background.
+    # These roles have their own background colour.
+    roles = [role for role in roles if role not in ("badge", "frozen")]
     for role in [*roles, *(f"owner{number}" for number in range(8))]:
         for behind in ("", "selected.bg"):
             ratio = contrast(*shown(theme, Ink(role, behind)))

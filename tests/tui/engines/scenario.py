@@ -64,7 +64,9 @@ class Observation(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The verdict and all reasons, in which tests look for names, numbers and commands."""
+        """The text of the verdict and of all reasons. Tests search it for names, numbers and
+        commands.
+        """
         return "\n".join((self.status.verdict, *(reason.text for reason in self.status.reasons)))
 
     @property
@@ -97,7 +99,7 @@ class Observation(NamedTuple):
 
 @dataclass
 class Session:
-    """The resources of one run of a scenario."""
+    """The servers and patches that one run of a scenario uses."""
 
     patch: pytest.MonkeyPatch
     cleanup: AsyncExitStack

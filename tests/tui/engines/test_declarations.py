@@ -71,7 +71,7 @@ def test_declared_subcodes_occur_in_the_checks_of_the_adapter(module: str) -> No
     literals = [word for source in sources for word in re.findall(r'"([a-z-]+)"', source)]
     for name, subcodes in msgspec.structs.asdict(declared_traits(module)).items():
         if name.endswith("_subcodes"):
-            # One occurrence is the declaration itself.
+            # Each subcode must occur in the source twice: in the declaration and in a finding.
             assert [subcode for subcode in subcodes if literals.count(subcode) < 2] == []
 
 

@@ -383,7 +383,7 @@ def test_room_collections_are_bounded(monkeypatch: pytest.MonkeyPatch) -> None:
         at = START + SECOND + number * MS
         teller.run(f"room-{number}", N1, at, "opened", 0)
         teller.hand(f"room-{number}", N2, at + 20 * MS, 2 * MS)
-    for number in range(400):  # The events are too far apart to share a log line.
+    for number in range(400):  # These crashes are too far apart to be merged into one log line.
         teller.crash("room-3", START + (10 + 4 * number) * SECOND)
     view = fold(ClusterView(), teller.sorted())
     assert len(view.rooms.latest_moves) == FLIGHTS_MAX

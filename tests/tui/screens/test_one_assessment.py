@@ -36,7 +36,8 @@ def scene_of(situation: str) -> Scene:
 @pytest.mark.parametrize("situation", ["healthy", "dead", "split", "external"])
 def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
     scene = scene_of(situation)
-    scene = replace(scene, view=replace(scene.view))  # A copy has no cached assessment.
+    # Copy the view, so that its assessment isn't cached.
+    scene = replace(scene, view=replace(scene.view))
     codes, calls = {check.__code__ for check in CHECKS}, Counter[str]()
 
     def count(frame: FrameType, _event: str, _argument: object) -> None:

@@ -1,4 +1,4 @@
-"""Stories of clusters that have masters.
+"""Scripted facts of clusters that have masters.
 
 They use the times of `tests.tui.story`. At `KILLED`, the network splits or the master dies.
 """
@@ -79,7 +79,9 @@ class Court:
 
 @lru_cache(maxsize=1)
 def two_masters() -> tuple[Fact, ...]:
-    """`failover` in a split: n3 becomes a second master, and steps down after the heal."""
+    """Return a split of a `failover` cluster: n3 becomes a second master, and steps down after the
+    heal.
+    """
     court = Court("failover")
     teller = court.teller
     court.split()
@@ -96,7 +98,7 @@ def two_masters() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def no_majority() -> tuple[Fact, ...]:
-    """`majority` in the same split: n1 steps down, and n3 is elected."""
+    """Return a split of a `majority` cluster: n1 steps down, and n3 is elected."""
     court = Court("majority")
     teller = court.teller
     court.split()
@@ -124,19 +126,23 @@ def _death(kind: ArchitectureName) -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def single_death() -> tuple[Fact, ...]:
-    """`single`: the node with all data is killed, and the other nodes keep running."""
+    """Return a `single` cluster whose node with all data is killed, while the other nodes keep
+    running.
+    """
     return _death("single")
 
 
 @lru_cache(maxsize=1)
 def majority_death() -> tuple[Fact, ...]:
-    """`majority`: the master is killed, and no successor has been elected yet."""
+    """Return a `majority` cluster whose master is killed, before a successor is elected."""
     return _death("majority")
 
 
 @lru_cache(maxsize=1)
 def paused_master() -> tuple[Fact, ...]:
-    """`failover`: the master is paused for three seconds, and resumes after another node took over."""
+    """Return a `failover` cluster whose master is paused for three seconds, and resumes after
+    another node has taken over.
+    """
     court = Court("failover")
     teller = court.teller
     teller.say(LAB, KILLED, FaultInjected("pause", N1))

@@ -94,7 +94,7 @@ def count(tried: int, succeeded: int, unwritten_us: int = 0) -> WorkloadCounted:
 
 @cache
 def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = END) -> ClusterView:
-    """Return five nodes, some with full disks, where `answered` of `of` operations succeed."""
+    """Return a view of five nodes, some with full disks. Of `of` operations, `answered` succeed."""
     teller = Teller()
     opening(teller, QUIET)
     lines: list[tuple[int, NodeId, Payload]] = []

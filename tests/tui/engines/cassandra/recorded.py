@@ -65,7 +65,9 @@ class Recorded:
 
     def __init__(self, patch: pytest.MonkeyPatch, case: str) -> None:
         self.nodes: dict[str, dict[str, Any]] = {}
-        """The rows of each table of each running node. "beating" lists the advancing heartbeats."""
+        """The rows of each table of each running node. The key "beating" lists the members whose
+        heartbeats advance.
+        """
         self.paused: set[str] = set()
         self.errors: dict[str, tuple[int, str]] = {}
         """The error code and message for a table, or for "login"."""

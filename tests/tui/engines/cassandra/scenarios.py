@@ -207,7 +207,7 @@ async def handoff_disabled_during_outage(session: Session) -> None:
 
 @scenario()
 async def joining_node_fails(session: Session) -> None:
-    """The peers send no event for a node that doesn't accept clients."""
+    """The peers send no STATUS_CHANGE event for a node that doesn't accept clients yet."""
     cluster = start(session, "joining")
     await cluster.look(5)
     cluster.stop_heartbeat(N8, *cluster.nodes)

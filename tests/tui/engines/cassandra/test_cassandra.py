@@ -162,7 +162,9 @@ async def test_member_that_refuses_clients_is_an_alarm_but_not_down(variant: str
 
 
 async def test_shares_equal_those_of_the_queries_that_failed() -> None:
-    """Of 500 real queries, 23.0% failed at QUORUM, and all failed at LOCAL_QUORUM in dc2."""
+    """In the recorded cluster, 23.0% of 500 queries failed at QUORUM, and all queries failed at
+    LOCAL_QUORUM in dc2.
+    """
     seen = await scenarios.recorded.last("two-dcs")
     everywhere, local = seen.view.troubles[:2]
     assert (everywhere.subcode, everywhere.nodes) == ("no-quorum", (N3, N6, N7))

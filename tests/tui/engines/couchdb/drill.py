@@ -78,7 +78,8 @@ class Drill:
         await eventually(self.holds_everything)
         cluster.kill(C4)
         await self.finds("copies-down")
-        await self.write(C1, names("before"))  # Updates leave the document counts equal.
+        # Later writes only update these documents, so the document counts of the copies stay equal.
+        await self.write(C1, names("before"))
         cluster.kill(C2)
         seen = await self.finds("below-quorum")
         layout = next(r.layout for r in seen.view.observed.rings if "quiz" in r.names)

@@ -49,7 +49,7 @@ class FakeNode:
     checkpoint: int = 7
     """The update sequence up to which this node's replicas have received their peers' changes."""
     page_size_max: int = 1_000
-    """The largest page of shard maps that the node sends in time."""
+    """The largest number of shard maps that the node can return before the request times out."""
     requests: list[str] = field(default_factory=list[str])
     running: asyncio.Event = field(default_factory=asyncio.Event)
     runner: web.ServerRunner | None = None

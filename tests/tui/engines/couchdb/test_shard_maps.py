@@ -53,7 +53,8 @@ def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
     assert [read(step, 100 * step, 100 * step - 5) for step in (1, 2, 3)] == [[], [], []]
     assert not tracker.is_first_result_pending
     assert read(4, 400, 296) == [104]
-    assert read(5, 296, 296) == []  # The documents were purged.
+    # The counts are equal again, because the extra documents were purged.
+    assert read(5, 296, 296) == []
 
 
 def test_illegal_document_ids_are_rejected() -> None:

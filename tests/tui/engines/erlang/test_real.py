@@ -125,7 +125,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
                 lambda: watch.state_of(N1, N3) is DEAD and watch.state_of(N2, N3) is DEAD,
             )
             assert "not-connected" not in watch.codes
-            # A new adapter doesn't know that n3 ran a workload.
+            # A newly started adapter has no record that n3 ran a workload.
             view, at, _ = await poll_once(some.address(N1))
             assert status(view, at).reasons == []
             assert diagnoses(view) == [("former-peer", ())]
@@ -160,7 +160,8 @@ async def test_down_node_is_distinguished_from_restarted_isolated_node(
         assert (reason.word, reason.nodes) == ("member-away", [N2])
         assert diagnoses(view) == [("node-down", (N2,))]
         two = await some.node(N2)
-        for _ in range(2):  # First n2 has never been connected, and then it has restarted.
+        # In the first round, n2 has never been connected. In the second round, it has restarted.
+        for _ in range(2):
             view, at, _ = await poll_once(some.address(N1, N2, N3))
             (reason,) = status(view, at).reasons
             assert (reason.word, reason.nodes) == ("links-missing", [N2])
@@ -300,7 +301,7 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
         await source.close()
         for module, function, given in calls:
             if function in ("expr", "is_regular", "select"):
-                continue  # The trace omits programs, file names and match specifications.
+                continue  # The trace doesn't record the arguments of these functions.
             arguments = tuple(map(Atom, given.split(","))) if given else ()
             assert is_call_allowed(RemoteCall(module, function, arguments)), (
                 module,

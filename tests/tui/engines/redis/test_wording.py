@@ -65,7 +65,9 @@ HOME_SCREENS = [
     ("different_passwords/none", 0, (100,), "r7803 requires a password", ""),
     ("replica_removed/listed", 1, (100,), "r27505 has left", "split"),
 ]  # fmt: skip
-"""A scenario, the index of an observation, widths, a phrase that is shown, and one that isn't."""
+"""Each case has a scenario, the index of an observation, screen widths, a phrase that must be
+shown, and one that must not be.
+"""
 
 
 @pytest.mark.parametrize("section", GOLDEN.sections)

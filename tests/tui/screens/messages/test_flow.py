@@ -229,7 +229,7 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
 
 
 def is_told(step: TraceStep) -> bool:
-    """Return whether a step is a belief that a node learned from another node."""
+    """Return whether a step is a membership change that a node learned through gossip."""
     news = step.fact.payload
     return isinstance(news, MemberChanged) and news.reporter not in ("", step.fact.node)
 

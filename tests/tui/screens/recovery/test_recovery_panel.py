@@ -147,7 +147,8 @@ def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
     late = replace(scene, view=replace(fold(scene.view, removals), events=()))
     assert incident_stages(late, displayed_incident(late))[2] == measured
 
-    # A recording of an earlier release has no time, but the stage stays finished.
+    # A recording of an earlier release lacks the times of the declarations, but the stage must stay
+    # finished.
     unrecorded = tuple(replace(each, declarations=()) for each in late.view.incidents)
     _, names, figures, *_ = panel(replace(late, view=replace(late.view, incidents=unrecorded)))
     column = names.index("✓ Dead")

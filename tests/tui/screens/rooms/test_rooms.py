@@ -125,9 +125,8 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
     small = paint(scene("calm"), 80, 24)
     held = view.rooms.instance_counts
     for name in view.nodes:
-        assert (
-            lane(small, name).count("●") == held[name] + 1
-        )  # One more symbol shows the node's state.
+        # The additional symbol shows the state of the node.
+        assert lane(small, name).count("●") == held[name] + 1
         assert lane(small, name).split()[-1] == str(held[name])
 
 

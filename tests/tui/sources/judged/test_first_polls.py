@@ -108,7 +108,8 @@ async def test_one_shot_poll_waits_for_a_late_election_or_measurement(
 ) -> None:
     monkeypatch.setattr(foreign, "AGAIN_S", 0.0)
     for most in ("ELECTION_S", "MEASURES_S"):
-        monkeypatch.setattr(foreign, most, 60.0)  # Long enough for a busy machine.
+        # Use limits that even a busy machine doesn't reach.
+        monkeypatch.setattr(foreign, most, 60.0)
     _, at_once, _ = await poll_once(f"scripted://alive,{what}", 0.0)
     view, _, _ = await poll_once(f"scripted://alive,{what}", 1e-9)
     assert at_once

@@ -1,4 +1,4 @@
-"""Tests of the causal stories that are built from the traces of operations and suspicions."""
+"""Tests of the message sequences that are built from the traces of operations and suspicions."""
 
 from __future__ import annotations
 
@@ -176,9 +176,8 @@ def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
     there = select_cause_or_effect(seen, now, look, +1)
     assert there.step != operation.root
     assert select_cause_or_effect(seen, now, there, -1).step == operation.root
-    assert (
-        select_cause_or_effect(seen, now, look, -1).step == operation.root
-    )  # The step has no cause, so the selection stays.
+    # The first step has no cause, so the selection doesn't move.
+    assert select_cause_or_effect(seen, now, look, -1).step == operation.root
 
 
 def test_stepping_visits_every_step_and_wraps_around() -> None:

@@ -1,4 +1,6 @@
-"""Tests of the story view options: topic filter, gossip overlay, vertical time axis and zoom."""
+"""Tests of the options of the Messages tab: topic filter, gossip overlay, vertical time axis and
+zoom.
+"""
 
 from __future__ import annotations
 

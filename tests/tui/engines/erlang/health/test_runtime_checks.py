@@ -60,7 +60,7 @@ def test_lock_that_is_taken_again_starts_a_new_hold():
     ("lock", "waiters", "expected"),
     [
         (REGISTRY_LOCK, 0, [("global-lock-held", (B,))]),
-        (JOB_LOCK, 1, []),  # A leader election has one waiter on each node.
+        (JOB_LOCK, 1, []),  # One waiting process on each node is normal for a leader election.
         (JOB_LOCK, 2, [("application-lock-held", (B,))]),
     ],
 )
@@ -116,7 +116,8 @@ async def test_checks_without_data_are_reported_as_skipped():
 async def test_nearly_full_atom_table_is_reported_without_filling_it(tmp_path):
     async with beams(tmp_path) as cluster:
         node = await cluster.node(NAME, "+t", "32768")
-        await node.evaluate("[warm_up || _ <- [1]]")  # The first expression loads modules.
+        # Evaluate one expression first, because loading its modules creates atoms.
+        await node.evaluate("[warm_up || _ <- [1]]")
         fill = "lists:seq(erlang:system_info(atom_count), 32768 - 600)"
         assert (
             await node.evaluate(f"[binary_to_atom(integer_to_binary(N)) || N <- {fill}], ok")

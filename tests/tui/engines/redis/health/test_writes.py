@@ -50,7 +50,9 @@ async def test_full_master_rejects_writes_only_if_it_can_evict_nothing(variant: 
 
 
 async def test_status_waits_to_see_whether_the_count_of_rejected_writes_grows() -> None:
-    """The user may not read `min-replicas-to-write`, so only the count reveals the problem."""
+    """The ACL user can't read `min-replicas-to-write`, so only the count of rejected writes reveals
+    the problem.
+    """
     first, grown, later = await writes.rejected_writes_are_counted.run()
     assert (first.status.fine, first.poll.unsettled) == (True, True)
     grown.expect("writes-refused/noreplicas", "r7801", "0-5460")
@@ -96,7 +98,7 @@ async def test_one_shot_poll_reports_a_slot_left_open_as_stuck(
     open_between(cluster)
     for answers in cluster.answers.values():
         answers.info["cmdstat_migrate"] = "calls=12"
-    for _ in range(40):  # `poll_once` polls for at most this long.
+    for _ in range(40):  # `poll_once` makes at most this many polls.
         told = await cluster.look()
         if not cluster.unsettled:
             break
