@@ -10,10 +10,12 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from cluster.client.connector import RoutedConnector
 from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.routing import current_route
 from cluster.client.tls import client_context
 from cluster.client.transport import ANSWER_BYTES_MAX, ResponseTooLongError, client_closed_error
 
@@ -92,7 +94,9 @@ class AsyncTransport:
             auto_decompress=False,  # A value is returned as it was stored.
         )
 
-    def _create_connector(self, limit: int) -> aiohttp.TCPConnector:
+    def _create_connector(self, limit: int) -> aiohttp.BaseConnector:
+        if current_route() is not None:
+            return RoutedConnector(None if self._tls is True else self._tls, limit=limit)
         return aiohttp.TCPConnector(
             ssl=self._tls,
             limit=limit,

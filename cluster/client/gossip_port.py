@@ -6,12 +6,12 @@ A gossip port responds to HTTP with the error `gossip port`, but it can't comple
 from __future__ import annotations
 
 import json
-import socket
 import ssl
 from http.client import HTTPException, HTTPResponse
 from typing import Final
 
 from cluster.client.protocol import GOSSIP_PORT
+from cluster.client.routing import open_blocking_socket
 
 PROBE_TIMEOUT_S: Final = 1.0
 _BODY_BYTES_MAX: Final = 1_024
@@ -30,7 +30,7 @@ def is_gossip_port(address: str) -> bool:
     """
     host, _, port = address.rpartition(":")
     try:
-        with socket.create_connection((host.strip("[]"), int(port)), PROBE_TIMEOUT_S) as sock:
+        with open_blocking_socket(host.strip("[]"), int(port), PROBE_TIMEOUT_S) as sock:
             sock.sendall(f"GET /healthz HTTP/1.1\r\nHost: {address}\r\n\r\n".encode())
             with HTTPResponse(sock) as response:
                 response.begin()

@@ -22,6 +22,7 @@ from cluster.client.forking import disable_after_fork
 from cluster.client.gossip_port import is_gossip_port, is_plaintext_response
 from cluster.client.heartbeat import LAST_CHANCE_S, StreamIdleTimer
 from cluster.client.protocol import HttpReply, Request, TransportError, TransportErrorKind
+from cluster.client.routing import open_blocking_socket
 from cluster.client.tls import client_context
 
 SLOWEST_BYTES_PER_S: Final = 10_000
@@ -272,7 +273,11 @@ class Transport:
         else:
             connection = HTTPSConnection(address, timeout=self._timeout_s, context=self._tls)
         try:
-            connection.connect()
+            sock = open_blocking_socket(connection.host, connection.port, self._timeout_s)
+            connection.sock = sock
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if self._tls is not None:
+                connection.sock = self._tls.wrap_socket(sock, server_hostname=connection.host)
         except OSError as error:
             connection.close()
             if is_plaintext_response(error) and is_gossip_port(address):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from time import sleep
 from typing import Final, NamedTuple, TypeVar
 
@@ -263,8 +264,9 @@ def _fetch_concurrently(
         except no_response:
             return None
 
-    with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:
-        return list(pool.map(try_fetch, addresses))
+    with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:  # The context has the route.
+        results = [pool.submit(copy_context().run, try_fetch, address) for address in addresses]
+        return [result.result() for result in results]
 
 
 def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:

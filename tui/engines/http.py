@@ -139,12 +139,12 @@ class HttpClient:
     ) -> HttpResponse:
         from yarl import URL
 
+        from cluster.client.connector import RoutedConnector
+
         aiohttp = self._aiohttp
         if self._session is None:
             self._session = aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(
-                    limit=0, limit_per_host=CONNECTIONS_PER_NODE, ssl=self._tls or True
-                ),
+                connector=RoutedConnector(self._tls, limit=0, limit_per_host=CONNECTIONS_PER_NODE),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 headers={"Accept-Encoding": "identity"},
                 auto_decompress=False,

@@ -18,6 +18,7 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
+from cluster.client.connections import open_streams
 from cluster.values.members import Address
 from tui.engines.errors import PollError
 from tui.engines.registry import EngineError
@@ -100,7 +101,7 @@ class Connection:
         host, _, port = self.address.rpartition(":")
         host = host.strip("[]")
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
-            reader, self._writer = await asyncio.open_connection(host, int(port))
+            reader, self._writer = await open_streams(host, int(port))
         self.accepted = True
         if access.tls is not None:
             try:

@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager, suppress
 from typing import Final
 
+from cluster.client.connections import open_streams
 from cluster.values.members import Address
 from tui.engines.etcd.replies import Member, parse_peer_members
 
@@ -27,7 +28,7 @@ async def _open_request_stream(
 ) -> AsyncGenerator[asyncio.StreamReader]:
     host, _, port = address.rpartition(":")
     async with asyncio.timeout(PROBE_TIMEOUT_S):
-        reader, writer = await asyncio.open_connection(host.strip("[]"), int(port), ssl=tls)
+        reader, writer = await open_streams(host, int(port), tls)
         try:
             writer.write(request)
             yield reader

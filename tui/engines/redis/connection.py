@@ -9,11 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import re
-import socket
 import ssl
 from collections.abc import Callable, Iterator, Sequence
 from errno import ECONNRESET
 from typing import Final, cast
+
+from cluster.client.connections import open_socket
 
 REPLIES_MAX: Final = 8 * 1_048_576
 """Maximum bytes per poll. A cluster of 1,000 nodes with fully fragmented slots needs about 1 MiB.
@@ -183,26 +184,12 @@ class RedisConnection(asyncio.Protocol):
         self._expected = 0
 
     async def open(self, host: str, port: int, tls: ssl.SSLContext | None) -> None:
-        """Connect to the first address of the host that accepts the connection."""
-        loop = asyncio.get_running_loop()
-        try:  # An IP address needs no resolver thread.
-            infos = socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
-        except socket.gaierror:
-            infos = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-        for number, info in enumerate(infos, 1):
-            try:
-                await loop.create_connection(
-                    lambda: self,
-                    str(info[4][0]),
-                    port,
-                    ssl=tls,
-                    server_hostname=host if tls else None,
-                )
-            except OSError as error:
-                if isinstance(error, ssl.SSLError) or number == len(infos):
-                    raise
-            else:
-                return
+        await asyncio.get_running_loop().create_connection(
+            lambda: self,
+            sock=await open_socket(host, port),
+            ssl=tls,
+            server_hostname=host if tls else None,
+        )
 
     async def execute(self, commands: Sequence[Command]) -> list[object]:
         """Send a pipeline of commands, and return one reply for each."""

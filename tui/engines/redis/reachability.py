@@ -10,6 +10,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from cluster.client.connections import open_streams
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.checks import unreachable_members_finding
@@ -248,7 +249,7 @@ async def _refuses(address: Address) -> bool:
     host, _, port = address.rpartition(":")
     try:
         async with asyncio.timeout(PROBE_TIMEOUT_S):
-            _, writer = await asyncio.open_connection(host.strip("[]"), int(port))
+            _, writer = await open_streams(host, int(port))
     except ConnectionRefusedError:
         return True
     except OSError:

@@ -7,13 +7,13 @@ agent's log, because Serf reports suspicions nowhere else.
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import Callable
 from typing import Final
 
 from msgspec.msgpack import encode
 from msgspec.structs import replace
 
+from cluster.client.connections import open_streams, resolve_host
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError, PollErrorKind, describe_os_error
@@ -158,10 +158,8 @@ class SerfAgent:
         host, port = host_of(self.address), port_of(self.address)
         try:
             async with asyncio.timeout(RESPONSE_TIMEOUT_S):
-                loop = asyncio.get_running_loop()
-                address_infos = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-                self.hosts = frozenset((host, *(str(info[4][0]) for info in address_infos)))
-                reader, writer = await asyncio.open_connection(host, port)
+                self.hosts = await resolve_host(host)
+                reader, writer = await open_streams(host, port)
         except (OSError, UnicodeError) as error:
             cause = "timed out" if isinstance(error, TimeoutError) else describe_os_error(error)
             kind = "refused" if isinstance(error, ConnectionRefusedError) else "unreachable"

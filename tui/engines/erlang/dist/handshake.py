@@ -26,6 +26,7 @@ from typing import ClassVar, Final
 
 from msgspec import Struct
 
+from cluster.client.connections import open_streams
 from cluster.text_files import decode_text, has_encoding_mark
 from tui.engines.errors import PollError, PollErrorKind
 
@@ -213,7 +214,7 @@ async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
 
     Raises OSError or UnicodeError if the connection can't be opened.
     """
-    reader, writer = await asyncio.open_connection(host, epmd)
+    reader, writer = await open_streams(host, epmd)
     raw = b""
     try:
         writer.write(request)

@@ -1,0 +1,95 @@
+"""Opens the inspector's connections. `open_socket` is the only function that does so.
+
+Callers pass the host that a node announces, and never resolve it, because the name might be valid
+only at the far end of the route (see `cluster.client.routing`). TLS verifies that same name.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+from ssl import SSLContext
+from typing import Any, Final
+
+from cluster.client.routing import abandon, current_route
+
+NEXT_ADDRESS_S: Final = 1.0
+"""Seconds after which the next address of a host is tried, if the host has another."""
+
+
+async def open_socket(host: str, port: int) -> socket.socket:
+    """Open a TCP connection over the current route, and return its non-blocking socket.
+
+    An IPv6 address can be in brackets. Raises OSError, or UnicodeError for an invalid host name.
+    """
+    host, route = host.strip("[]"), current_route()
+    if route is None:
+        return await open_direct_socket(host, port)
+    attempt = route.connect(host, port)
+    try:
+        return await asyncio.wrap_future(attempt)
+    except asyncio.CancelledError:
+        abandon(attempt)
+        raise
+
+
+async def open_streams(
+    host: str, port: int, tls: SSLContext | None = None
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    """Open a connection with `open_socket`, and return it as a pair of streams."""
+    name = host.strip("[]") if tls else None
+    sock = await open_socket(host, port)
+    return await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name)
+
+
+async def resolve_host(host: str) -> frozenset[str]:
+    """Return the host and its IP addresses. Return only the host if a route resolves names."""
+    infos = [] if current_route() else await _look_up(host, 0)
+    return frozenset((host, *(str(info[4][0]) for info in infos)))
+
+
+async def open_direct_socket(host: str, port: int) -> socket.socket:
+    """Connect from this machine to the first address of the host that accepts the connection."""
+    infos = await _look_up(host, port)
+    errors: list[OSError] = []
+    for info in infos:
+        try:
+            async with asyncio.timeout(None if info is infos[-1] else NEXT_ADDRESS_S):
+                return await _connect(info[0], info[4])
+        except OSError as error:
+            errors.append(error)
+    # A refusal shows that the host is up, so it is more informative than another address's error.
+    raise next((e for e in errors if isinstance(e, ConnectionRefusedError)), errors[-1])
+
+
+async def _look_up(host: str, port: int) -> list[Any]:
+    if not 0 <= port < 65_536:  # The resolver would truncate the number to another port.
+        raise OSError(errno.EINVAL, "invalid port")
+    try:  # An IP address needs no resolver thread.
+        return socket.getaddrinfo(host, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST)
+    except socket.gaierror:
+        return await asyncio.get_running_loop().getaddrinfo(host, port, type=socket.SOCK_STREAM)
+
+
+async def _connect(family: int, address: tuple[Any, ...]) -> socket.socket:
+    """Connect to an IP address. uvloop's `sock_connect` would wait for a resolver thread."""
+    loop, sock = asyncio.get_running_loop(), socket.socket(family, socket.SOCK_STREAM)
+    try:
+        sock.setblocking(False)
+        sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if (code := sock.connect_ex(address)) == errno.EINPROGRESS:
+            writable = asyncio.Event()
+            loop.add_writer(sock.fileno(), writable.set)
+            try:
+                await writable.wait()
+            finally:
+                loop.remove_writer(sock.fileno())
+            code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+        if code:
+            raise OSError(code, os.strerror(code))
+    except BaseException:
+        sock.close()
+        raise
+    return sock

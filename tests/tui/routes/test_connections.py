@@ -1,0 +1,75 @@
+"""The inspector opens every connection through one function, which follows the current route."""
+
+from __future__ import annotations
+
+import re
+import socket
+from concurrent.futures import Future
+from contextlib import suppress
+from pathlib import Path
+
+import pytest
+
+from cluster.client.routing import use_route
+from tui.sources.polled import read_cluster
+
+ROOT = Path(__file__).parents[3]
+OTHER_WAYS = re.compile(
+    r"^\s*(import|from) (socket|subprocess|http\.client|urllib\.request|requests|httpx|redis)\b"
+    r"|\b(open_connection|open_direct_socket|getaddrinfo|getnameinfo|gethostby\w+|sock_connect)\("
+    r"|\b(TCPConnector|create_datagram_endpoint|create_subprocess_\w+|cassandra\.cluster)\b"
+    r"|\bcreate_connection\((?!\s*[^\n]*,\s*sock=await open_socket\()"
+    r"|\bClientSession\((?!\s*connector=RoutedConnector\()",
+    re.MULTILINE,
+)
+
+
+def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
+    paths = [*(ROOT / "tui/engines").rglob("*.py"), *(ROOT / "tui/sources").glob("*.py")]
+    found = [
+        f"{path.relative_to(ROOT)}: {match[0].strip()}"
+        for path in paths
+        for match in OTHER_WAYS.finditer(path.read_text())
+        if path.name != "simulated.py"  # It starts the simulator's process.
+    ]
+    assert found == [], "use cluster.client.connections or RoutedConnector"
+
+
+class RefusingRoute:
+    """A route that records the requested addresses, and refuses every connection."""
+
+    def __init__(self) -> None:
+        self.requests: set[tuple[str, int]] = set()
+
+    def connect(self, host: str, port: int) -> Future[socket.socket]:
+        self.requests.add((host, port))
+        attempt: Future[socket.socket] = Future()
+        attempt.set_exception(ConnectionRefusedError(111, "Connection refused"))
+        return attempt
+
+
+@pytest.mark.parametrize("scheme", ["redis", "etcd", "serf", "cassandra", "couchdb", "erlang"])
+async def test_route_receives_the_unresolved_name(
+    scheme: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *a, **k: pytest.fail(f"resolved {a}"))
+    (tmp_path / "cookie").write_text("secret")
+    address = f"{scheme}://db.invalid:1234"
+    if scheme == "erlang":
+        address = f"erlang://a@db.invalid:1234?cookie-file={tmp_path / 'cookie'}"
+    route = RefusingRoute()
+    with use_route(route):
+        result = await read_cluster(address, 0)
+    assert ("db.invalid", 1234) in route.requests
+    assert result.failure is not None
+    assert result.failure.kind == "refused"
+
+
+def test_requests_to_a_masterless_node_take_the_route() -> None:
+    from tui.cli.errors import CommandError
+    from tui.cli.http_requests import send_request
+
+    route = RefusingRoute()
+    with use_route(route), suppress(CommandError):
+        send_request("n1.invalid:7500", "GET", "/healthz")
+    assert route.requests == {("n1.invalid", 7500)}
