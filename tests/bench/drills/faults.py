@@ -1,0 +1,48 @@
+"""The faults of a round, which depend only on its seed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+from typing import Final, NamedTuple
+
+KINDS: Final = ("kill", "pause", "link", "split", "empty-disk", "full-disk", "switch")
+_WEIGHTS: Final = (3, 1, 1, 1, 1, 1, 2)
+SHORT_FORM: Final = ((), *((kind,) for kind in KINDS), ("kill", "kill"))
+"""The kinds of faults in each round of the short form."""
+
+
+class Fault(NamedTuple):
+    kind: str
+    nodes: tuple[int, ...]
+    """The affected node, the two ends of a blocked link, or the smaller side of a split."""
+    switch: str = ""
+    """The name of the system's switch, if that is the kind."""
+
+    def __str__(self) -> str:
+        return f"{self.switch or self.kind} {','.join(f'n{node}' for node in self.nodes)}"
+
+
+def draw(
+    random: Random, nodes: Sequence[int], switches: Sequence[str], kinds: Sequence[str] | None
+) -> list[Fault]:
+    """Choose zero, one or two faults, or one for each of `kinds`, which may also name switches.
+
+    No node gets two faults, apart from those of the network. Switches come first, because they
+    might need a working cluster. Kills come last, because their effect is predicted beforehand.
+    """
+    if kinds is None:
+        kinds = random.choices(KINDS, _WEIGHTS, k=random.choices((0, 1, 2), (1, 5, 6))[0])
+    spared = random.sample(nodes, len(nodes))
+    faults = []
+    for kind in kinds:
+        if kind in ("link", "split"):
+            count = 2 if kind == "link" else random.randint(1, len(nodes) // 2)
+            faults.append(Fault(kind, tuple(sorted(random.sample(nodes, count)))))
+        elif kind == "switch" or kind in switches:
+            name = random.choice(switches) if kind == "switch" else kind
+            faults.append(Fault("switch", (spared.pop(),), name))
+        else:
+            faults.append(Fault(kind, (spared.pop(),)))
+    order = ("switch", "empty-disk", "full-disk", "link", "split", "pause", "kill")
+    return sorted(faults, key=lambda fault: order.index(fault.kind))

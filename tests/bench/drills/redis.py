@@ -1,0 +1,169 @@
+"""The drill for Redis Cluster and Valkey: three masters with one replica each."""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from typing import Final
+
+from tests.bench.drills.faults import Fault
+from tests.bench.drills.rig import RigError, in_parallel, until
+from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
+
+PORT: Final = 6379
+TAGS: Final = {"0-5460": "b", "5461-10922": "c", "10923-16383": "a"}
+"""A hash tag in each range of slots."""
+_VALUE: Final = "x" * 5_000
+"""A value that is larger than a disk block, so that a full disk rejects the first write."""
+_CONFIGURATION: Final = """\
+bind {host}
+protected-mode no
+dir {disk}
+save ""
+appendonly yes
+appendfsync everysec
+cluster-enabled yes
+cluster-node-timeout 2000
+repl-ping-replica-period 1
+repl-timeout 4
+repl-diskless-sync-delay 0
+"""
+
+
+def _program(suffix: str, directory: str | None = None) -> str | None:
+    names = (f"valkey-{suffix}", f"redis-{suffix}")
+    return next(filter(None, (shutil.which(name, path=directory) for name in names)), None)
+
+
+class Drill(System):
+    node_count = 6
+    detection_s = 6.0
+    recovery_s = 60.0
+    settings = (
+        "redis-cli -c sends GET and SET to the master of each range, without WAIT. "
+        "cluster-node-timeout is 2 s, and repl-timeout is 4 s."
+    )
+
+    @classmethod
+    def is_installed(cls) -> bool:
+        return bool(_program("server") and _program("cli"))
+
+    def version(self) -> str:
+        info = self._info(1)
+        if "valkey_version" in info:
+            return f"Valkey {info['valkey_version']}"
+        return f"Redis {info['redis_version']}"
+
+    def create(self) -> None:
+        for node in self.rig.nodes:
+            self.start(node)
+        addresses = [f"{self.rig.host(node)}:{PORT}" for node in self.rig.nodes]
+        options = ("--cluster-replicas", "1", "--cluster-yes")
+        self.rig.run([self._path("cli"), "--cluster", "create", *addresses, *options])
+        until(self.is_whole, "the replicas")
+        commands = "".join(f"SET {{{tag}}}{n} {n}\n" for tag in TAGS.values() for n in range(100))
+        self.rig.run([self._path("cli"), "-c", "-h", self.rig.host(1)], stdin=commands)
+
+    def start(self, node: int) -> None:
+        file = self.rig.home(node) / "redis.conf"
+        file.write_text(_CONFIGURATION.format(host=self.rig.host(node), disk=self.rig.disk(node)))
+        self.rig.spawn(node, [self._path("server"), file])
+        until(lambda: self._say(node, "PING") == "PONG", f"n{node} to start", 30)
+
+    def address(self, nodes: Sequence[int]) -> str:
+        return "redis://" + ",".join(f"{self.rig.host(node)}:{PORT}" for node in nodes)
+
+    def name(self, node: int) -> str:
+        return self.rig.host(node)
+
+    def requests(self, node: int) -> list[Request]:
+        def send(request: Request) -> Request:
+            key = f"{{{TAGS[request.subject]}}}"
+            is_read = request.operation == "read"
+            words = ("GET", f"{key}7") if is_read else ("SET", f"{key}through-{node}", _VALUE)
+            try:
+                reply = self._say(node, "-c", *words, timeout_s=3)
+            except RigError as error:
+                return request._replace(error=str(error).rpartition(": ")[2])
+            is_right = reply == ("7" if is_read else "OK")
+            return request if is_right else request._replace(error=reply or "the key is missing")
+
+        planned = [Request(operation, slots) for operation in ("read", "write") for slots in TAGS]
+        return list(in_parallel(send, planned).values())
+
+    def switches(self) -> Mapping[str, Switch]:
+        def setting(name: str, on: str, off: str) -> Switch:
+            return Switch(
+                lambda node: self._say(node, "CONFIG", "SET", name, on),
+                lambda node: self._say(node, "CONFIG", "SET", name, off),
+            )
+
+        return {
+            "maxmemory": setting("maxmemory", "1", "0"),
+            "min-replicas": setting("min-replicas-to-write", "2", "0"),
+            "no-failover": setting("cluster-replica-no-failover", "yes", "no"),
+            "client-pause": Switch(
+                lambda node: self._say(node, "CLIENT", "PAUSE", "600000", "WRITE"),
+                lambda node: self._say(node, "CLIENT", "UNPAUSE"),
+            ),
+        }
+
+    def is_whole(self) -> bool:
+        for node in self.rig.nodes:
+            table = self._table(node)
+            flags = sorted(row[2].removeprefix("myself,") for row in table)
+            if flags != ["master"] * 3 + ["slave"] * 3 or any(r[7] != "connected" for r in table):
+                return False
+            info = self._info(node)
+            is_linked = info.get("master_link_status") == "up" or info["connected_slaves"] == "1"
+            if not is_linked or "cluster_state:ok" not in self._say(node, "CLUSTER", "INFO"):
+                return False
+        return True
+
+    def repair(self, faults: Sequence[Fault]) -> None:
+        super().repair(faults)
+        emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
+        if not emptied:
+            return
+        members = [node for node in self.rig.nodes if node not in emptied]
+        known = {self._say(node, "CLUSTER", "MYID") for node in members}
+        former = {row[0] for row in self._table(members[0])} - known
+
+        def are_replaced() -> bool:
+            return not any(r[8:] for n in members for r in self._table(n) if r[0] in former)
+
+        try:
+            until(are_replaced, "a failover", 15)
+        except RigError:
+            raise BeyondRepairError("no replica replaced a master that lost its disk") from None
+        for node in members:
+            for identity in former:
+                with suppress(RigError):  # Redis 7.2 and later pass the command on to their peers.
+                    self._say(node, "CLUSTER", "FORGET", identity)
+        for node in emptied:
+            self._add_replica(node, members[0])
+
+    def _add_replica(self, node: int, member: int) -> None:
+        """Make an empty node the replica of a master that has none."""
+        table = self._table(member)
+        master = next(r[0] for r in table if r[8:] and all(other[3] != r[0] for other in table))
+        self._say(node, "CLUSTER", "MEET", self.rig.host(member), str(PORT))
+        until(lambda: self._say(node, "CLUSTER", "REPLICATE", master), f"n{node} to join", 30)
+        until(lambda: any(r[3] == master for r in self._table(member)), f"n{node}'s role", 30)
+
+    def _path(self, suffix: str) -> str:
+        path = _program(suffix, self.server)
+        if path is None:
+            raise RigError(f"{self.server} contains no redis-{suffix} or valkey-{suffix}")
+        return path
+
+    def _say(self, node: int, *words: str, timeout_s: float = 20) -> str:
+        command = [self._path("cli"), "-e", "-h", self.rig.host(node), *words]
+        return self.rig.run(command, timeout_s=timeout_s).strip()
+
+    def _info(self, node: int) -> dict[str, str]:
+        return dict(line.partition(":")[::2] for line in self._say(node, "INFO").splitlines())
+
+    def _table(self, node: int) -> list[list[str]]:
+        return [line.split() for line in self._say(node, "CLUSTER", "NODES").splitlines()]

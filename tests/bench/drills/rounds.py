@@ -1,0 +1,215 @@
+"""One round of a drill: inject the faults, judge `status`, repair, and judge it again."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from random import Random
+from time import monotonic, sleep
+from typing import Final
+
+from tests.bench.drills.faults import Fault, draw
+from tests.bench.drills.rig import ROOT, WORK, RigError, in_parallel, until
+from tests.bench.drills.rules import Experience, Report, Violation, judge_prediction, judge_verdict
+from tests.bench.drills.system import BeyondRepairError, Json, System
+
+ATTEMPTS: Final = 5
+"""The number of times that a comparison is tried while the client's experience keeps changing."""
+
+
+def create_cluster(system: System) -> None:
+    """Replace whatever runs on the rig with a new cluster."""
+    system.rig.reset()
+    system.create()
+    _await_recovery(system)
+
+
+def _experience(system: System) -> Experience:
+    return Experience(in_parallel(system.requests, system.rig.running()))
+
+
+def _await_recovery(system: System) -> None:
+    def has_recovered() -> bool:
+        if stopped := set(system.rig.nodes) - set(system.rig.running()):
+            raise RigError(f"the nodes {sorted(stopped)} aren't running")
+        if not system.is_whole():
+            return False
+        if failures := _experience(system).failures():
+            raise RigError(failures[0])
+        return True
+
+    until(has_recovered, "the cluster to recover", system.recovery_s)
+
+
+class Round:
+    """A round on a healthy cluster. Unless the round is void, it leaves a healthy cluster."""
+
+    def __init__(self, system: System, seed: int, kinds: Sequence[str] | None) -> None:
+        self.system, self.rig, self.seed = system, system.rig, seed
+        random = Random(seed)
+        self.faults = draw(random, self.rig.nodes, sorted(system.switches()), kinds)
+        self._entry_order = random.sample(self.rig.nodes, len(self.rig.nodes))
+        self._avoids_stopped_entry = random.random() < 0.85
+        self.violations: list[Violation] = []
+        self.void = ""
+        """The reason that the round couldn't be completed, or an empty string."""
+        self._summary: Json = {}
+        self._trace: list[Json] = []
+
+    def run(self) -> Json:
+        """Run the round, and return its line of the results."""
+        began = monotonic()
+        try:
+            self._inject_and_judge()
+            if self.faults:
+                self._repair()
+                self._judge_recovery()
+        except (RigError, OSError) as error:
+            self.void = str(error)
+        return {
+            "seed": self.seed,
+            "result": "failed" if self.violations else "void" if self.void else "passed",
+            "faults": list(map(str, self.faults)),
+            **self._summary,
+            "violations": [violation._asdict() for violation in dict.fromkeys(self.violations)],
+            "void": self.void,
+            "seconds": round(monotonic() - began),
+        }
+
+    def save(self, directory: Path) -> None:
+        """Save the output of every `status` command, the failed requests and the servers' logs."""
+        directory.mkdir(exist_ok=True)
+        (directory / "trace.json").write_text(json.dumps(self._trace, indent=1))
+        for log in WORK.glob("*.log"):
+            shutil.copy(log, directory)
+
+    def _inject_and_judge(self) -> None:
+        others = [fault for fault in self.faults if fault.kind != "kill"]
+        victims = [fault.nodes[0] for fault in self.faults if fault.kind == "kill"]
+        for fault in others:
+            self._inject(fault)
+        self._await_detection(others)
+        prediction = None
+        if victims:
+            if others:  # Some faults, such as a full disk, take effect only with a request.
+                _experience(self.system)
+            names = ",".join(map(self.system.name, victims))
+            prediction = self._status(self.rig.nodes, "--without", names)
+            self._summary["without"] = (prediction.document.get("without") or {}).get("outcome")
+            for node in victims:
+                self.rig.kill(node)
+            self._await_detection(self.faults)
+        client, reports, readable = self._compare()
+        self._summary |= {
+            "failing": sorted(client.failing),
+            "exits": [report.exit_status for report in reports],
+            "codes": [
+                [f"{r['word']}/{r['subcode']}" for r in report.document.get("reasons", ())]
+                for report in reports
+            ],
+            "verdict": reports[-1].verdict,
+        }
+        for report in reports:
+            self.violations += judge_verdict(self.system, self.faults, client, report, readable)
+        if prediction is not None and "without" in reports[-1].document:
+            self.violations += judge_prediction(prediction, client, bool(others))
+
+    def _inject(self, fault: Fault) -> None:
+        node = fault.nodes[0]
+        if fault.kind == "switch":
+            self.system.switches()[fault.switch].turn_on(node)
+        elif fault.kind == "empty-disk":
+            self.rig.empty_disk(node)
+            self.system.start(node)
+        elif fault.kind == "full-disk":
+            self.rig.fill_disk(node)
+        elif fault.kind == "pause":
+            self.rig.pause(node)
+        elif fault.kind == "link":
+            self.rig.block([node], fault.nodes[1:])
+        else:
+            self.rig.block(fault.nodes, [n for n in self.rig.nodes if n not in fault.nodes])
+
+    def _await_detection(self, faults: Sequence[Fault]) -> None:
+        if faults:
+            sleep(self.system.detection_s)
+            self.system.await_detection(faults)
+
+    def _compare(self) -> tuple[Experience, list[Report], list[int]]:
+        """Run `status` with one address and with all, between two equal results of the client.
+
+        Returns:
+            The client's experience, the two reports, and the nodes that could be read throughout.
+        """
+        after = _experience(self.system)
+        for _ in range(ATTEMPTS):
+            before, readable = after, self._readable()
+            entries = [n for n in self._entry_order if n in readable and self._avoids_stopped_entry]
+            listings = ((entries or self._entry_order)[:1], self.rig.nodes)
+            reports = [self._status(listed) for listed in listings]
+            after = _experience(self.system)
+            self._trace.append({"before": before.failures(), "after": after.failures()})
+            is_steady = before.failing == after.failing and readable == self._readable()
+            if is_steady and before.requests.keys() == after.requests.keys():
+                if after.failing and not self.faults:
+                    raise RigError(f"requests fail without a fault: {after.failures()[:1]}")
+                return after, reports, readable
+        raise RigError("the client's results kept changing")
+
+    def _readable(self) -> list[int]:
+        switches = self.system.switches()
+        hidden = {f.nodes[0] for f in self.faults if f.switch and switches[f.switch].hides_node}
+        return [n for n in self.rig.running() if n not in hidden and self.system.is_readable(n)]
+
+    def _repair(self) -> None:
+        self.rig.unblock()
+        for fault in reversed(self.faults):
+            node = fault.nodes[0]
+            if fault.kind == "pause":
+                self.rig.resume(node)
+            elif fault.kind == "full-disk":
+                self.rig.free_disk(node)
+            elif fault.kind == "switch" and node in self.rig.running():
+                self.system.switches()[fault.switch].turn_off(node)
+        try:
+            self.system.repair(self.faults)
+            _await_recovery(self.system)
+        except BeyondRepairError as error:
+            self._summary["rebuilt"] = str(error)
+            create_cluster(self.system)
+
+    def _judge_recovery(self) -> None:
+        """Require a healthy verdict. The nodes get their detection time to notice the recovery."""
+        deadline = monotonic() + self.system.detection_s
+        for listed in (self.rig.nodes, self._entry_order[:1]):
+            for _ in range(ATTEMPTS):
+                is_due = monotonic() >= deadline
+                report = self._status(listed)
+                if report.is_healthy:
+                    break
+                if is_due and self.system.is_whole() and not _experience(self.system).failing:
+                    self.violations.append(Violation("not-healthy", report.verdict))
+                    return
+                _await_recovery(self.system)
+                sleep(max(deadline - monotonic(), 0))
+            else:
+                raise RigError("the cluster didn't stay recovered")
+
+    def _status(self, listed: Sequence[int], *options: str) -> Report:
+        arguments = (self.system.address(listed), *self.system.status_options, *options)
+        environment = [f"{name}={value}" for name, value in self.system.status_environment.items()]
+        command = ["env", *environment, sys.executable, ROOT / "masterless.py", "status", "--json"]
+        try:
+            result = subprocess.run(
+                [*command, *arguments], capture_output=True, text=True, timeout=180
+            )
+            document = json.loads(result.stdout or "{}")
+            report = Report(arguments, tuple(listed), result.returncode, document, result.stderr)
+        except (subprocess.TimeoutExpired, ValueError) as error:
+            report = Report(arguments, tuple(listed), -1, {}, str(error))
+        self._trace.append(report._asdict())
+        return report

@@ -1,0 +1,117 @@
+"""The five rules by which a round judges `status`. Each function yields the violations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from tests.bench.drills.faults import Fault
+from tests.bench.drills.rig import ROOT
+from tests.bench.drills.system import Json, Request, System
+
+
+class Report(NamedTuple):
+    """The result of one `status --json` command."""
+
+    arguments: tuple[str, ...]
+    listed: tuple[int, ...]
+    """The nodes whose addresses the command was given."""
+    exit_status: int
+    document: Json
+    """The JSON output. It is empty if the command printed none."""
+    errors: str = ""
+
+    @property
+    def is_healthy(self) -> bool:
+        return self.exit_status == 0 and self.document.get("verified", True)
+
+    @property
+    def verdict(self) -> str:
+        return self.document.get("verdict") or self.errors
+
+
+class Experience(NamedTuple):
+    """The outcomes of the client's requests through every running node."""
+
+    requests: Mapping[int, Sequence[Request]]
+
+    @property
+    def failing(self) -> frozenset[str]:
+        """The operations of which at least one request failed. Without a running node, all fail."""
+        if not self.requests:
+            return frozenset(("read", "write"))
+        return frozenset(r.operation for each in self.requests.values() for r in each if r.error)
+
+    def failures(self) -> list[str]:
+        return [
+            f"{request.operation} {request.subject} through n{node}: {request.error}"
+            for node, requests in self.requests.items()
+            for request in requests
+            if request.error
+        ]
+
+
+class Violation(NamedTuple):
+    rule: str
+    detail: str
+
+
+def judge_verdict(
+    system: System,
+    faults: Sequence[Fault],
+    client: Experience,
+    report: Report,
+    readable: Sequence[int],
+) -> Iterator[Violation]:
+    """Compare a verdict with the client's experience and with the injected faults."""
+    if report.exit_status == 3 and not set(report.listed) & set(readable):
+        return
+    if report.exit_status not in (0, 1) or not report.document:
+        yield Violation("no-verdict", f"exit status {report.exit_status}: {report.verdict}")
+        return
+    if client.failing and report.exit_status == 0 and not _is_blind_spot(system, faults, report):
+        yield Violation("missed-outage", report.verdict)
+    if not faults and not report.is_healthy:
+        yield Violation("not-healthy", report.verdict)
+    working = {system.name(node) for node in _working_nodes(system, faults)}
+    for reason in report.document["reasons"]:
+        claim = system.claim(reason)
+        if claim and not (client.failing if claim == "any" else claim in client.failing):
+            yield Violation("false-outage", f"{reason['word']}: {reason['text']}")
+        if names := working.intersection(system.blamed(reason)):
+            yield Violation("wrong-node", f"{', '.join(sorted(names))}: {reason['text']}")
+
+
+def judge_prediction(
+    prediction: Report, client: Experience, had_faults: bool
+) -> Iterator[Violation]:
+    """Compare the result of `--without` with the client's experience after the kill.
+
+    The command may declare a lack of evidence only if the cluster already had a fault.
+    """
+    if prediction.exit_status == 3 and client.failing:
+        return
+    result = prediction.document.get("without")
+    if result is None or prediction.exit_status != (0 if result["outcome"] == "safe" else 1):
+        detail = f"exit status {prediction.exit_status}: {prediction.verdict}"
+        yield Violation("wrong-prediction", detail)
+    elif result["outcome"] == "unknown":
+        if not had_faults:
+            yield Violation("wrong-prediction", f"no prediction: {result['unverified']}")
+    elif any(each["kind"] != "operation" for each in result["failures"]) != bool(client.failing):
+        outcome = "failed" if client.failing else "succeeded"
+        yield Violation("wrong-prediction", f"requests {outcome}, but the prediction was {result}")
+
+
+def _working_nodes(system: System, faults: Sequence[Fault]) -> set[int]:
+    """Return the running nodes without a fault. In a split, each node ends a blocked link."""
+    if any(fault.kind == "split" for fault in faults):
+        return set()
+    return set(system.rig.running()) - {node for fault in faults for node in fault.nodes}
+
+
+def _is_blind_spot(system: System, faults: Sequence[Fault], report: Report) -> bool:
+    words = system.blind_spot(faults)
+    page = ROOT / "docs/inspect" / f"{type(system).__module__.rpartition('.')[2]}.md"
+    is_named = words is not None and words in " ".join(page.read_text("utf-8").split())
+    return is_named and "unverified" in report.verdict.lower()

@@ -1,0 +1,134 @@
+"""The interface between the runner and one system.
+
+The module `tests.bench.drills.NAME` defines a subclass of `System` that is named `Drill`. It uses
+only the system's own programs and clients, and never the adapter that the drill judges.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, ClassVar, NamedTuple
+
+from tests.bench.drills.faults import Fault
+from tests.bench.drills.rig import Rig
+
+Json = dict[str, Any]
+
+
+class Request(NamedTuple):
+    """The outcome of one request of the system's own client."""
+
+    operation: str
+    """Either "read" or "write"."""
+    subject: str
+    """The range, queue or key, with the consistency level if the drill uses several."""
+    error: str = ""
+    """The client's error message, or an empty string if the request succeeded."""
+
+
+class Switch(NamedTuple):
+    """One of the system's own settings or commands that takes a node out of normal service."""
+
+    turn_on: Callable[[int], object]
+    turn_off: Callable[[int], object]
+    hides_node: bool = False
+    """Whether `status` can't read the node while the switch is on."""
+
+
+class BeyondRepairError(Exception):
+    """The faults have destroyed data, so the cluster must be created again."""
+
+
+class System(ABC):
+    """A real cluster on a rig. Any method may raise `RigError`, which makes the round void."""
+
+    node_count: ClassVar[int] = 3
+    disk_mb: ClassVar[int] = 512
+    """The size limit of each disk. Only the used part takes memory."""
+    detection_s: ClassVar[float]
+    """Seconds that the system needs to detect a fault and fail over, with the drill's settings."""
+    recovery_s: ClassVar[float] = 120.0
+    """Seconds that the cluster may take to recover after a repair."""
+    settings: ClassVar[str]
+    """A description of the client, its consistency levels and the shortened timeouts."""
+    status_environment: ClassVar[Mapping[str, str]] = {}
+    status_options: ClassVar[Sequence[str]] = ()
+
+    def __init__(self, rig: Rig, server: str | None) -> None:
+        self.rig = rig
+        self.server = server
+        """The value of `--server`, or None for the installed version."""
+
+    @classmethod
+    @abstractmethod
+    def is_installed(cls) -> bool:
+        """Return whether the default server and its client are installed."""
+
+    @abstractmethod
+    def version(self) -> str:
+        """Return the product and version of the running cluster."""
+
+    @abstractmethod
+    def create(self) -> None:
+        """Start all nodes on empty disks, form the cluster and store data in every range."""
+
+    @abstractmethod
+    def start(self, node: int) -> None:
+        """Start a node with `rig.spawn`, as its supervisor would. Its disk might be empty, and
+        the server might exit again.
+        """
+
+    @abstractmethod
+    def address(self, nodes: Sequence[int]) -> str:
+        """Return the address argument of `status` that lists these nodes."""
+
+    @abstractmethod
+    def name(self, node: int) -> str:
+        """Return the name by which `status` calls a node."""
+
+    @abstractmethod
+    def requests(self, node: int) -> list[Request]:
+        """Read and write every range through a node. This runs in one thread for each node."""
+
+    @abstractmethod
+    def switches(self) -> Mapping[str, Switch]:
+        """Return the system's switches by name."""
+
+    @abstractmethod
+    def is_whole(self) -> bool:
+        """Return whether the system's own tools show a complete and fully replicated cluster."""
+
+    def await_detection(self, faults: Sequence[Fault]) -> None:  # noqa: B027
+        """Wait for the system's own reaction, if `detection_s` isn't always enough."""
+
+    def repair(self, faults: Sequence[Fault]) -> None:
+        """Bring all nodes back, as an operator would. The links, paused processes, full disks and
+        the switches of running nodes have already been restored.
+
+        Raises:
+            BeyondRepairError: Only a backup could repair the cluster.
+        """
+        for node in sorted(set(self.rig.nodes) - set(self.rig.running())):
+            self.start(node)
+
+    def is_readable(self, node: int) -> bool:
+        """Return whether a running node accepts clients, so that `status` must not exit with 3."""
+        return True
+
+    def claim(self, reason: Json) -> str | None:
+        """Return the operation that fails according to a finding, "any", or None for no claim."""
+        if reason["word"] in ("queries-refused", "too-few-owners", "no-master"):
+            return "any"
+        return "write" if reason["word"] == "writes-refused" else None
+
+    def blamed(self, reason: Json) -> list[str]:
+        """Return the nodes that a finding names as its cause."""
+        return [
+            *reason["must_start"],
+            *(reason["nodes"] if reason["word"] == "member-away" else ()),
+        ]
+
+    def blind_spot(self, faults: Sequence[Fault]) -> str | None:
+        """Return the words with which the system's manual page names these faults as invisible."""
+        return None

@@ -1,0 +1,63 @@
+"""Runs a few rounds of the drills in tests/bench/drills against real servers."""
+
+from __future__ import annotations
+
+import json
+import signal
+import subprocess
+import sys
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from tests.bench.drills.rig import MISSING, ROOT, is_supported, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+ROUNDS = {
+    "redis": ("kill", "maxmemory,link"),
+}
+"""The faults of each round, by system."""
+
+
+def command(system: str, output: Path, *options: str) -> list[str]:
+    if not is_supported():
+        pytest.skip(MISSING)
+    if not import_module(f"tests.bench.drills.{system}").Drill.is_installed():
+        pytest.skip(f"{system} is not installed")
+    return [sys.executable, "-m", "tests.bench.drills", system, "--output", str(output), *options]
+
+
+@pytest.mark.parametrize("system", ROUNDS)
+def test_verdict_matches_the_experience_of_a_real_client(system: str, tmp_path: Path) -> None:
+    options = [f"--faults={faults}" for faults in ROUNDS[system]]
+    result = subprocess.run(
+        command(system, tmp_path, *options), cwd=ROOT, capture_output=True, text=True
+    )
+    assert result.returncode == 0, result.stdout + result.stderr
+    lines = (tmp_path / "rounds.jsonl").read_text().splitlines()
+    assert [json.loads(line)["result"] for line in lines] == ["passed"] * len(options)
+
+
+def descendants(pid: int) -> list[int]:
+    lists = Path(f"/proc/{pid}/task").glob("*/children")
+    children = [int(child) for path in lists for child in path.read_text().split()]
+    return children + [each for child in children for each in descendants(child)]
+
+
+def is_running(pid: int) -> bool:
+    command_line = Path(f"/proc/{pid}/cmdline")
+    return command_line.exists() and command_line.read_bytes() != b""
+
+
+def test_interrupted_drill_leaves_no_process(tmp_path: Path) -> None:
+    arguments = command("redis", tmp_path, "--faults=pause")
+    with subprocess.Popen(arguments, cwd=ROOT, stdout=subprocess.PIPE, text=True) as drill:
+        assert drill.stdout is not None
+        drill.stdout.readline()  # The cluster has been created.
+        processes = descendants(drill.pid)
+        drill.send_signal(signal.SIGINT)
+        assert drill.wait() == 130
+    assert len(processes) > 6
+    until(lambda: not any(map(is_running, processes)), "the servers to exit", 20)
