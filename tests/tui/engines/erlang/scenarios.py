@@ -86,6 +86,13 @@ def on_disk(*names):
     return MnesiaTable(frozenset(names))
 
 
+def own_schema(name, *tables, majority=False, **fields):
+    """Return a cluster of one node whose Mnesia schema contains no other node."""
+    table = in_memory(name)._replace(majority=majority)
+    fields = {"schema": frozenset((name,)), "tables": dict.fromkeys(tables, table)} | fields
+    return nodes(name, mnesia_nodes=(name,), **fields)
+
+
 def _d_hangs(tables, **reads):
     return nodes(A, B, C, mnesia_nodes=ALL, tables=tables, reads=reads), UnreachableNodes(
         hung=ONLY_D
@@ -129,6 +136,7 @@ SCENARIOS = {
         sess=in_memory(C), cart=in_memory(A, B)
     ),
     "mnesia split, one side has a disk table": _c_split_off(sess=on_disk(C)),
+    "mnesia never joined": (own_schema(A, "sess") | own_schema(B, "sess"),),
     "copy holder never seen": (without_d(),),
     "copy holder dead": (without_d(), _D_DEAD),
     "two copy holders dead": (

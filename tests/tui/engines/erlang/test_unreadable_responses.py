@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from cluster.values.members import NodeId
-from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, plain
+from tests.tui.engines.erlang.fake import REFUSED, Call, Fake, chars, plain
 from tests.tui.engines.erlang.polling import NAME, OTHER, kinds, until, watched
 from tui.engines.erlang import client as erlang_node
 from tui.engines.erlang.dist.terms import Atom, Opaque, Term
@@ -79,3 +79,27 @@ async def test_node_without_a_readable_peer_list_is_silent_not_isolated(answer: 
         look = await until(adapter, lambda look: bool(look.silent))
         assert not look.rows
         assert look.failures == {NAME: "other"}
+
+
+@pytest.mark.parametrize(
+    ("function", "argument", "answer", "subject"),
+    [
+        ("registered_names", "", [LATER], "the result of global:registered_names"),
+        ("system_info", "otp_release", chars("30"), "OTP 30"),
+        ("system_info", "db_nodes", Atom("new"), "Mnesia"),
+        ("system_info", "tables", REFUSED, "Mnesia"),
+        ("registered", "", REFUSED, "the cluster libraries"),
+        ("select", "global_locks", [(Atom("new"), 1, 2)], "the `global` locks"),
+    ],
+)
+async def test_unknown_response_is_a_skipped_check(function, argument, answer, subject) -> None:
+    calm = plain(NAME)
+
+    def answers(call: Call) -> Term:
+        is_odd = call[1] == function and (not argument or call[2][0] == argument)
+        return answer if is_odd and len(call[2]) < 3 else calm(call)
+
+    for responses, is_skipped in ((calm, False), (answers, True)):
+        async with Fake(NAME, responses).up() as fake, watched(fake) as adapter:
+            poll = await until(adapter, lambda poll: bool(poll.rows))
+        assert (subject in {check.subject for check in poll.skipped_checks}) is is_skipped

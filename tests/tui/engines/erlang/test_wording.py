@@ -11,44 +11,51 @@ from tui.sources.polled import EngineError, open_adapter
 
 pytestmark = pytest.mark.wording
 TEXT_FIELDS = ("impact", "cause", "next_step", "short_cause", "short_step", "first_step")
+EXPORT = "export each side's data, because rejoining keeps only one side's writes"
 FINDINGS = {
     "mnesia split": [
         {
             "impact": "Mnesia is partitioned into a@h b@h | c@h d@h, and each side has its own data",
-            "next_step": "stop Mnesia on all nodes except those on the side to keep, then start it",
-            "short_step": "stop Mnesia on all nodes except those on the side to keep",
+            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": EXPORT,
         }
     ],
     "mnesia split, disconnected": [
         {
             "impact": "Mnesia is partitioned into a@h b@h | c@h d@h, and each side has its own data",
-            "next_step": "once they are connected, stop Mnesia on all nodes except those on the side to keep, then start it",
-            "short_step": "once they are connected, stop Mnesia on all nodes except those on the side to keep",
+            "next_step": f"{EXPORT}; once they are connected, stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": EXPORT,
         }
     ],
     "mnesia split, one side has a RAM table": [
         {
             "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
-            "next_step": "stop Mnesia on all sides that lack sess, then start it",
-            "short_step": "stop Mnesia on all sides that lack sess",
+            "next_step": f"{EXPORT}; stop Mnesia on all sides that lack sess, then start it",
+            "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
     ],
     "mnesia split, both sides have RAM tables": [
         {
             "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
-            "next_step": "first run mnesia:dump_tables([cart]) on a@h and mnesia:dump_tables([sess]) on c@h, stop Mnesia on all sides but one, then start it",
-            "short_step": "first dump cart and sess",
+            "next_step": f"{EXPORT}; run mnesia:dump_tables([cart]) on a@h and mnesia:dump_tables([sess]) on c@h, stop Mnesia on all sides but one, then start it",
+            "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
     ],
     "mnesia split, one side has a disk table": [
         {
             "impact": "Mnesia is partitioned into a@h b@h | c@h, and each side has its own data",
-            "next_step": "stop Mnesia on all nodes except those on the side to keep, then start it",
-            "short_step": "stop Mnesia on all nodes except those on the side to keep",
+            "next_step": f"{EXPORT}; stop Mnesia on all nodes except those on the side to keep, then start it",
+            "short_step": EXPORT,
         },
         {"impact": "Reads and writes of sess fail on a@h and b@h", "cause": "only c@h has it"},
+    ],
+    "mnesia never joined": [
+        {
+            "impact": "Mnesia does not replicate sess between a@h and b@h",
+            "cause": "their schemas are separate, which is correct only for local data",
+        }
     ],
     "copy holder never seen": [
         {"impact": "Mnesia is not running on d@h", "cause": "the schema expects its table copies"}
@@ -111,7 +118,10 @@ FINDINGS = {
         }
     ],
     "table loading": [
-        {"impact": "Reads and writes of quiz fail on a@h", "cause": "Mnesia is loading it"}
+        {
+            "impact": "Reads and writes of quiz fail on a@h",
+            "cause": "Mnesia has not loaded a copy yet",
+        }
     ],
     "only copy stuck": [
         {
@@ -210,7 +220,7 @@ FINDINGS = {
         {
             "impact": "Transactions on score hang",
             "cause": "2 are waiting for a lock held by <0.620.0> on b@h",
-            "next_step": "inspect that process, or kill it",
+            "next_step": "inspect that process, or kill it to abort its transaction",
         }
     ],
     "mnesia stopped everywhere": [

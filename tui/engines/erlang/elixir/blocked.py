@@ -5,9 +5,10 @@ module therefore tracks the identity of the work that is pending:
 
 - Every call has a unique tag. A server is blocked while the same call stays first in its mailbox.
 - A supervisor is blocked while it waits for the `init` of the same child.
+- A state machine is blocked while the same call stays first among its postponed calls.
 
 A server that waits for a supervisor, as Horde does during a failover, makes progress whenever that
-supervisor starts another child. No message is sent to any of these processes.
+supervisor starts another child. Only `state_machines` sends a message to any of these processes.
 """
 
 from __future__ import annotations
@@ -20,6 +21,7 @@ from msgspec import Struct
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
 from tui.engines.erlang.elixir.remote import Remote
+from tui.engines.erlang.elixir.state_machines import IN_CALL, PostponedCallReader
 from tui.engines.erlang.readers.processes import (
     format_mfa,
     get_registered_name,
@@ -29,8 +31,8 @@ from tui.engines.erlang.readers.processes import (
 from tui.engines.erlang.replies import as_pids, items
 from tui.engines.erlang.rpc.programs import DESCRIBED, MONITORS
 
-IN_CALL: Final = (Atom("gen"), Atom("do_call"), 4)
-"""The current function of a process that is waiting for a server's reply."""
+POSTPONED_MIN: Final = 10
+"""Number of postponed calls from which a state machine counts as hung."""
 Target: TypeAlias = "Pid | tuple[Atom, Atom]"
 """A process, given by its pid or by its registered name and node."""
 
@@ -55,6 +57,13 @@ class BlockedProcess(Struct, frozen=True):
     child: Pid | None = None
     """The child whose `init` the supervisor is waiting for."""
     child_label: str = ""
+    postponed: int = 0
+    """Number of calls that a state machine has postponed."""
+
+    @property
+    def may_be_deliberate(self) -> bool:
+        """Whether so few calls are postponed that they could be, for example, idle consumers."""
+        return 0 < self.postponed < POSTPONED_MIN
 
 
 class _BlockedCandidate(NamedTuple):
@@ -80,6 +89,7 @@ class BlockedProcessReader:
         self.blocked: tuple[BlockedProcess, ...] = ()
         self.has_suspects = False
         """Whether the latest read found pending work, which only another read can evaluate."""
+        self.machines = PostponedCallReader(remote)
         self._remote = remote
         self._clock = clock
         self._pending: dict[Pid, tuple[object, float]] = {}
@@ -87,9 +97,13 @@ class BlockedProcessReader:
 
     async def read(self) -> None:
         """Scan the node's processes, and update `blocked`."""
-        (rows,) = await self._remote.lists(SUSPECTS, 1)
+        rows, machines = await self._remote.lists(SUSPECTS, 2)
         suspects = {suspect.process: suspect for suspect in _parse_blocked_candidates(rows)}
         calls = await self._read_queued_calls([*suspects])
+        idle = as_pids([row[-1] for row in machines if isinstance(row, tuple) and row])
+        postponed = await self.machines.read(idle)
+        suspects |= {pid: _BlockedCandidate(pid, False, ()) for pid in postponed}
+        calls |= {pid: each.oldest for pid, each in postponed.items()}
         starting = [pid for pid, suspect in suspects.items() if suspect.is_starting_child]
         # Listing links pauses a large supervisor, so it is done only from the second read on.
         children = await self._read_newest_children([p for p in starting if p in self._pending])
@@ -106,7 +120,7 @@ class BlockedProcessReader:
             pid: previous[pid] if pid in unchanged else (work[pid], now) for pid in work
         }
         labels = await self._read_labels([*unchanged, *filter(None, map(children.get, unchanged))])
-        self.has_suspects = bool(work)
+        self.has_suspects = bool(work or self.machines.failures)
         self.blocked = tuple(
             BlockedProcess(
                 pid,
@@ -118,6 +132,7 @@ class BlockedProcessReader:
                 monitored=monitored.get(pid, ()),
                 child=(child := children.get(pid)),
                 child_label=labels[child][1] if child in labels else "",
+                postponed=postponed[pid].total if pid in postponed else 0,
             )
             for pid in unchanged
             if pid in labels

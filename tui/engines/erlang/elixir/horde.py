@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Mapping, Set
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -182,9 +181,11 @@ class HordeReader:
         if members is not None and not state.is_registry:
             active = field(usable[1], "active")
             state = replace(state, children=active if isinstance(active, int) else NOT_REPORTED)
-            # Without the statuses, the checks treat every connected member as alive.
-            with suppress(UnreadableError):
+            try:
                 state = await self._with_member_statuses(state, members)
+            except UnreadableError:
+                self.state = state  # The checks then treat every connected member as alive.
+                raise
         self.state = state
 
     async def _with_member_statuses(
@@ -194,7 +195,7 @@ class HordeReader:
         fields = results[0] if results else None
         info = field(fields, "members_info")
         if not isinstance(info, Map):
-            return state
+            raise UnreadableError(UNEXPECTED)
         statuses = {_parse_member(key): str(field(value, "status")) for key, value in info.pairs}
         return replace(
             state,

@@ -20,8 +20,16 @@ from tui.engines.erlang.elixir.node import NAMES_TOPIC, ApplicationReader
 from tui.engines.erlang.elixir.remote import Remote
 from tui.engines.erlang.elixir.state import ApplicationState
 from tui.engines.erlang.health.checker import READY_US
+from tui.engines.erlang.health.skipped_checks import find_unknowns, merge_skipped_checks
 from tui.engines.erlang.mesh import ConnectedNodes
-from tui.engines.erlang.readers.libraries import ASKED_MAX, UNKNOWN, ClusterNames, Horde
+from tui.engines.erlang.readers.libraries import (
+    ASKED_MAX,
+    UNKNOWN,
+    ClusterNames,
+    Horde,
+    count_shards,
+)
+from tui.engines.erlang.replies import strip_elixir_prefix
 from tui.engines.poll import Poll, PolledNode
 
 WAIT_S: Final = 0.05
@@ -160,11 +168,13 @@ class ApplicationMonitor:
         return tuple(process for names in registries for process in names.local)
 
     def _skipped_checks(self) -> tuple[SkippedCheck, ...]:
-        nodes_by_check: dict[tuple[str, str], list[NodeId]] = {}
-        for name, node in sorted(self._nodes.items()):
-            for check in () if node.reader.is_stopping else node.reader.skipped_checks():
-                nodes_by_check.setdefault(check, []).append(name)
-        return tuple(SkippedCheck(*check, tuple(nodes)) for check, nodes in nodes_by_check.items())
+        return merge_skipped_checks(
+            {
+                name: dict((*find_unknowns(node.member.responses), *node.reader.skipped_checks()))
+                for name, node in self._nodes.items()
+                if not node.reader.is_stopping
+            }
+        )
 
 
 def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
@@ -183,6 +193,10 @@ def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
         rings=reader.rings.layouts,
         blocked=reader.servers.blocked,
         callees=reader.callees,
+        trackers={
+            strip_elixir_prefix(tracker.name): count_shards(tracker.name, reader.registered)
+            for tracker in answers.libraries.trackers
+        },
     )
 
 

@@ -26,10 +26,12 @@ from tui.engines.erlang.elixir.programs import INVENTORY
 from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.elixir.rings import RingReader
+from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.elixir.traffic import read_traffic
 from tui.engines.erlang.readers.processes import CALL_S
 from tui.engines.erlang.replies import atoms
 from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
+from tui.view.format import counted
 
 TRAFFIC_EVERY_S: Final = 1.0
 STATE_EVERY_S: Final = 2.0
@@ -136,6 +138,12 @@ class ApplicationReader:
                 yield f"{registry} for duplicate names", names.skipped
         for ring, reason in self.rings.skipped.items():
             yield f"the libring ring {ring}", reason
+        for machine, reason in self.servers.machines.skipped.items():
+            yield f"the state machine {format_pid(machine)} for postponed calls", reason
+        for server in self.servers.blocked:
+            if server.may_be_deliberate and server.blocked_s >= CALL_S:
+                calls = f"{counted(server.postponed, 'call')} for over {CALL_S:.0f} s"
+                yield f"`{server.label}`", f"it has postponed {calls}, which can be deliberate"
         if len(horde.possible_horde_names(self.registered)) > horde.INSTANCES_MAX:
             yield "every Horde process", f"the node has over {horde.INSTANCES_MAX} of them"
 
@@ -199,7 +207,7 @@ class ApplicationReader:
 
     async def _read_inventory(self) -> None:
         results = await self._remote.evaluate(INVENTORY)
-        if len(results) != 3:
+        if len(results) != 3 or not all(isinstance(result, list) for result in results[1:]):
             raise UnreadableError(UNEXPECTED)
         status, names, tables = results
         self.is_stopping = isinstance(status, tuple) and status[:1] == ("stopping",)

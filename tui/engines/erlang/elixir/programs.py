@@ -31,6 +31,8 @@ SUSPECTS_MAX: Final = 64
 STARTING_CHILD: Final = ("sync_start", "sync_start_link", "sync_start_monitor", "sync_wait")
 """The functions of `proc_lib` in which a process waits for the `init` of a process that it starts.
 """
+MACHINES_MAX: Final = 16
+"""Maximum number of idle state machines whose callers are examined."""
 _ANY, _FIRST, _SECOND, _ROW = Atom("_"), Atom("$1"), Atom("$2"), Atom("$_")
 
 
@@ -45,6 +47,22 @@ def _call_each_expr(module: str, function: str, items: Term, argument: Constant)
     """
     reference = fun_reference_expr(module, function, 2)
     return call("lists", "zipwith", reference, items, repeated(argument))
+
+
+def _info_of_each_expr(name: str, items: Constant) -> Term:
+    """Return an expression for `process_info(Pid, items)` of each pid in the list variable `name`."""
+    arguments = call("lists", "duplicate", _length(name), literal(items))
+    reference = fun_reference_expr("erlang", "process_info", 2)
+    return call("lists", "zipwith", reference, variable(name), arguments)
+
+
+def _first_expr(items: Term, count: int) -> Term:
+    return call("lists", "sublist", items, literal(count))
+
+
+def _values_expr(pairs: Term, key: Constant) -> Term:
+    """Return an expression for the values that `key` has in a list of `{Key, Value}` tuples."""
+    return selected(pairs, [((key, _FIRST), [], [_FIRST])])
 
 
 INVENTORY: Final = build_program(
@@ -143,28 +161,28 @@ _MAY_BE_SERVER: Final[Constant] = [
 function that created its state as its initial call.
 """
 _CALL_TAGS: Final[Constant] = [((Atom("$gen_call"), _FIRST, _ANY), [], [_FIRST])]
+_IS_IDLE_MACHINE: Final[Constant] = [
+    (([(_ANY, 0), (_ANY, (Atom("gen_statem"), Atom(function), _ANY))], _FIRST), [], [_FIRST])
+    for function in ("loop_receive", "loop_hibernate")
+]
+_MONITOR_COUNT: Final[Constant] = [
+    (
+        ((_ANY, _FIRST), _SECOND),
+        [(Atom("=/="), _FIRST, [])],
+        [(((Atom("length"), _FIRST), _SECOND),)],
+    )
+]
 SUSPECTS: Final = build_program(
     (
         ("All", call("erlang", "processes")),
-        (
-            "Infos",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("erlang", "process_info", 2),
-                variable("All"),
-                call(
-                    "lists",
-                    "duplicate",
-                    _length("All"),
-                    literal([Atom("message_queue_len"), Atom("current_function")]),
-                ),
-            ),
-        ),
-        (
-            "Busy",
-            selected(call("lists", "zip", variable("Infos"), variable("All")), _HAS_PENDING_WORK),
-        ),
+        ("Infos", _info_of_each_expr("All", [Atom("message_queue_len"), Atom("current_function")])),
+        ("Pairs", call("lists", "zip", variable("Infos"), variable("All"))),
+        ("Idle", selected(variable("Pairs"), _IS_IDLE_MACHINE)),
+        ("Monitors", _info_of_each_expr("Idle", Atom("monitored_by"))),
+        ("Watched", call("lists", "zip", variable("Monitors"), variable("Idle"))),
+        ("Ranked", call("lists", "sort", selected(variable("Watched"), _MONITOR_COUNT))),
+        ("Machines", _first_expr(call("lists", "reverse", variable("Ranked")), MACHINES_MAX)),
+        ("Busy", selected(variable("Pairs"), _HAS_PENDING_WORK)),
         ("Some", call("lists", "sublist", variable("Busy"), literal(CANDIDATES_MAX))),
         ("Count", _length("Some")),
         (
@@ -197,23 +215,53 @@ SUSPECTS: Final = build_program(
         ),
         ("First", call("lists", "sublist", variable("Servers"), literal(SUSPECTS_MAX))),
     ),
-    ("First",),
+    ("First", "Machines"),
 )
 """A program that returns the OTP servers that have a short queue or are starting a process, as
-`[{InitialCall, Pid, CurrentFunction}, ...]`.
+`[{InitialCall, Pid, CurrentFunction}, ...]`. It also returns the idle state machines that the most
+processes monitor, as `[{Monitors, Pid}, ...]`.
+"""
+_IS_LOCAL: Final = (Atom("=:="), (Atom("node"), _FIRST), (Atom("node"),))
+_SERVER_INFO: Final = call(
+    "erlang", "process_info", variable("Server"), literal([Atom("monitored_by"), Atom("memory")])
+)
+WATCHERS: Final = build_program(
+    (
+        ("Info", _SERVER_INFO),
+        ("All", call("lists", "append", _values_expr(variable("Info"), Atom("monitored_by")))),
+        ("Pids", selected(variable("All"), [(_FIRST, [(Atom("is_pid"), _FIRST)], [_ROW])])),
+        ("First", _first_expr(variable("Pids"), SHORT_QUEUE_MAX)),
+        ("Local", selected(variable("First"), [(_FIRST, [_IS_LOCAL], [_ROW])])),
+        ("Functions", _info_of_each_expr("Local", Atom("current_function"))),
+        ("Bytes", _values_expr(variable("Info"), Atom("memory"))),
+    ),
+    ("First", "Functions", "Bytes"),
+)
+"""A program that returns the first processes that monitor `Server`, the current function of the
+local ones, and a list with the size of `Server` in bytes.
+"""
+_POSTPONED_CALL_TAGS: Final[Constant] = [(((Atom("call"), _FIRST), _ANY), [], [_FIRST])]
+POSTPONED_CALLS: Final = build_program(
+    (
+        ("Status", call("sys", "get_status", variable("Server"), literal(1_000))),
+        ("Parts", call("lists", "last", call("erlang", "element", literal(4), variable("Status")))),
+        (
+            "Data",
+            call("lists", "append", _first_expr(_values_expr(variable("Parts"), Atom("data")), 1)),
+        ),
+        ("Events", call("lists", "last", _values_expr(variable("Data"), [*b"Postponed"]))),
+        ("Tags", call("lists", "reverse", selected(variable("Events"), _POSTPONED_CALL_TAGS))),
+        ("Total", _length("Tags")),
+        ("Oldest", _first_expr(variable("Tags"), SHORT_QUEUE_MAX)),
+    ),
+    ("Total", "Oldest"),
+)
+"""A program that returns the number of calls that the state machine `Server` has postponed, and the
+`{Caller, Tag}` of the oldest ones. Its state and the requests stay on the node.
 """
 QUEUED_CALLS: Final = build_program(
     (
-        (
-            "Queues",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("erlang", "process_info", 2),
-                variable("Servers"),
-                call("lists", "duplicate", _length("Servers"), literal(Atom("message_queue_len"))),
-            ),
-        ),
+        ("Queues", _info_of_each_expr("Servers", Atom("message_queue_len"))),
         (
             "Some",
             selected(
@@ -265,6 +313,8 @@ APPLICATION_PROGRAMS: Final = (
     RING_DIGESTS,
     HORDE_STATUSES,
     SUSPECTS,
+    WATCHERS,
+    POSTPONED_CALLS,
     QUEUED_CALLS,
     NEWEST_LINKS,
 )

@@ -65,6 +65,8 @@ async def read_pubsubs(remote: Remote, node: NodeId) -> dict[str, PubSubState]:
     responses = await remote.send_calls(
         [RemoteCall("pg", "get_members", (PUBSUB_SCOPE, Atom(match[0]))) for match in matches]
     )
+    if not all(isinstance(response, list) for response in responses):
+        raise UnreadableError(UNEXPECTED)
     shards_by_name: dict[str, dict[int, frozenset[NodeId]]] = {}
     for match, response in zip(matches, responses, strict=True):
         members = frozenset(NodeId(str(process.node)) for process in as_pids(response))

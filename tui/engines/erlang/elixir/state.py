@@ -35,6 +35,8 @@ class ApplicationState(NamedTuple):
     blocked: tuple[BlockedProcess, ...] = ()
     callees: Mapping[str, Pid] = {}
     """The processes of this node that blocked servers are calling, by registered name."""
+    trackers: Mapping[str, int] = {}
+    """The number of shards of each Phoenix tracker, such as a Presence module."""
 
 
 States: TypeAlias = Mapping[NodeId, ApplicationState]

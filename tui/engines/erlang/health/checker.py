@@ -97,6 +97,7 @@ class ErlangHealthChecker:
             *find_broker_problems(answers, unreachable),
             *find_blocked_metadata({} if stuck else brokers),
             *erlang_mnesia.find_mnesia_partitions(others),
+            *erlang_mnesia.find_separate_databases(others),
             *erlang_mnesia.find_unavailable_tables(others, unreachable.hung),
             *erlang_mnesia.find_hanging_operations(others, stuck),
             *erlang_mnesia.find_tables_without_majority(others, unreachable.hung),

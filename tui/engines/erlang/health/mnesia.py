@@ -10,7 +10,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import Shell, shell_language_of
 from tui.engines.erlang.dist.terms import Atom
-from tui.engines.erlang.readers.stopped_applications import MNESIA
+from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import (
     Answers,
     MnesiaLock,
@@ -21,8 +21,8 @@ from tui.engines.erlang.replies import (
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.view.format import joined, listed, with_verb
 
-_STOP_OTHER_SIDES: Final = "stop Mnesia on all nodes except those on the side to keep"
-REJOIN: Final = f"{_STOP_OTHER_SIDES}, then start it"
+_EXPORT_FIRST: Final = "export each side's data, because rejoining keeps only one side's writes"
+REJOIN: Final = "stop Mnesia on all nodes except those on the side to keep, then start it"
 NAMED_TABLES_MAX: Final = 3
 LOCKED_US: Final = 2_500_000
 """Microseconds that a transaction can block others before it is reported."""
@@ -108,7 +108,7 @@ def find_blocking_locks(answers: Answers, hung: frozenset[NodeId]) -> Iterator[C
         impact = f"Transactions on {_format_tables({lock.table for lock in locks})} hang"
         wait = "is waiting" if waiting == 1 else "are waiting"
         cause = f"{waiting:,} {wait} for a lock held by {holder} on {node}"
-        step = "inspect that process, or kill it"
+        step = "inspect that process, or kill it to abort its transaction"
         finding = Finding(
             "queries-refused", impact, cause, (node,), next_step=step, subcode="lock-held"
         )
@@ -145,9 +145,38 @@ def find_mnesia_partitions(answers: Answers) -> Iterator[Finding]:
             "data-diverges",
             impact,
             nodes=tuple(name for side in sides for name in side),
-            next_step=f"{condition}{rejoin.next_step}",
-            short_step=f"{condition}{rejoin.short_step}",
+            next_step=f"{_EXPORT_FIRST}; {condition}{rejoin.next_step}",
+            short_step=_EXPORT_FIRST,
             subcode=rejoin.subcode if linked else f"{rejoin.subcode}-disconnected",
+        )
+
+
+def find_separate_databases(answers: Answers) -> Iterator[Finding]:
+    """Yield a notice for connected nodes of one application whose Mnesia schemas never joined.
+
+    The schemas must have a table name in common, or one of them must be empty. Even then, they can
+    be local on purpose, so the finding is not an alarm.
+    """
+    running = {
+        n: s for n, s in _filter_mnesia_nodes(answers).items() if not s.applications.starting
+    }
+    nodes: set[NodeId] = set()
+    tables: set[str] = set()
+    for (first, a), (second, b) in combinations(running.items(), 2):
+        is_peer = second in a.connected and a.applications.runs ^ b.applications.runs <= TOOLS
+        expected = {*a.tables} & {*b.tables} if a.tables and b.tables else {*a.tables, *b.tables}
+        if is_peer and expected and a.schema.isdisjoint(b.schema):
+            nodes |= {first, second}
+            tables |= expected
+    if nodes:
+        yield Finding(
+            "not-connected",
+            f"Mnesia does not replicate {_format_tables(tables)} between {joined(sorted(nodes))}",
+            "their schemas are separate, which is correct only for local data",
+            tuple(sorted(nodes)),
+            alarm=False,
+            short="Mnesia's schemas are separate",
+            subcode="mnesia-never-joined",
         )
 
 
@@ -165,17 +194,17 @@ def _advise_partition_rejoin(running: Answers, sides: list[list[NodeId]]) -> _Di
         )
     lost = set[str]().union(*memory_only)
     if not lost:
-        return _Diagnosis("mnesia-split", "", REJOIN, _STOP_OTHER_SIDES)
+        return _Diagnosis("mnesia-split", "", REJOIN)
     if all(memory_only):
         dumps = " and ".join(
             dump
             for side, names in zip(sides, memory_only, strict=True)
             for dump in _dump_commands(running, side, {name: tables[name] for name in names})
         )
-        step = f"first run {dumps}, stop Mnesia on all sides but one, then start it"
-        return _Diagnosis("mnesia-split-needs-dump", "", step, f"first dump {_format_tables(lost)}")
+        step = f"run {dumps}, stop Mnesia on all sides but one, then start it"
+        return _Diagnosis("mnesia-split-needs-dump", "", step)
     stop = f"stop Mnesia on all sides that lack {_format_tables(lost)}"
-    return _Diagnosis("mnesia-split-only-copy", "", f"{stop}, then start it", stop)
+    return _Diagnosis("mnesia-split-only-copy", "", f"{stop}, then start it")
 
 
 def _dump_commands(
@@ -252,7 +281,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
             shell_language_of(answers[stopped[0]] if stopped else None),
         )
     else:
-        diagnosis = _Diagnosis("tables-loading", f"Mnesia is loading {_pronoun_for_tables(names)}")
+        diagnosis = _Diagnosis("tables-loading", "Mnesia has not loaded a copy yet")
     start = () if hung else tuple(away)
     yield Finding(
         "queries-refused",
@@ -333,8 +362,8 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     """
     running = _filter_mnesia_nodes(answers)
     tables_by_node: dict[NodeId, set[str]] = {}
-    for name, table in _all_tables(running).items():
-        for node, state in running.items():
+    for node, state in running.items():
+        for name, table in state.tables.items():
             reachable = len(table.copies & state.mnesia_nodes)
             if table.majority and 2 * reachable <= len(table.copies) and name not in state.refused:
                 tables_by_node.setdefault(node, set()).add(name)

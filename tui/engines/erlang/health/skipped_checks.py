@@ -2,10 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from typing import Final
 
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
+from tui.engines.erlang.node_details import UNCHECKED_LIBRARIES, ErlangAnswers
+from tui.view.format import joined
+
+OTP_RELEASES: Final = tuple(map(str, range(23, 30)))
+"""The releases whose internal tables and function names the readers know."""
+
+
+def find_unknowns(responses: ErlangAnswers) -> Iterator[tuple[str, str]]:
+    """Yield a `(subject, reason)` pair for each library, response or release on a node that no
+    check understands.
+    """
+    if not responses.broker:  # RabbitMQ's own checks cover the libraries that it uses.
+        for library in sorted(UNCHECKED_LIBRARIES.intersection(responses.applications)):
+            yield library, "masterless doesn't compare its state between nodes"
+    if responses.unread:
+        yield f"the result of {joined(sorted(responses.unread))}", "it could not be decoded"
+    if responses.release not in OTP_RELEASES:
+        reason = f"masterless knows only OTP {OTP_RELEASES[0]} to {OTP_RELEASES[-1]}"
+        yield f"OTP {responses.release or 'of an unknown release'}", reason
 
 
 def merge_skipped_checks(

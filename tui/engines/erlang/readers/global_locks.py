@@ -66,7 +66,7 @@ class LockTracker:
                         now - self._first_seen.setdefault(monitor, now),
                     )
                 case _:
-                    pass
+                    return None
         self._first_seen = {monitor: self._first_seen[monitor] for monitor in locks}
         return tuple(locks.values())
 

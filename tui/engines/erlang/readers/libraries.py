@@ -158,10 +158,11 @@ def strategy(module: str) -> str:
 
 
 SERVERS_MAX: Final = 8
-"""Maximum number of servers that are read per library."""
+"""Maximum number of libcluster supervisors that are read."""
 CANDIDATES_MAX: Final = 64
 """Maximum number of registered processes whose initial call is checked."""
-SHARDS_MAX: Final = 16
+SHARDS_MAX: Final = 64
+"""Maximum number of shards of a tracker whose presences are counted."""
 NAMES_MAX: Final = 256
 """Maximum size of a registry whose names are listed. Larger registries are only counted."""
 MEMBERS_MAX: Final = 1_000
@@ -231,7 +232,7 @@ class LibraryReader:
         return LibraryState(
             (),
             await self._read_swarm() if "swarm" in applications else None,
-            tuple([await self._read_tracker(name, names) for name in trackers[:SERVERS_MAX]]),
+            tuple([await self._read_tracker(name, names) for name in trackers]),
             tuple(topology for group in topologies for topology in group),
         )
 
@@ -281,13 +282,15 @@ class LibraryReader:
         """Count a tracker's presences. Each shard stores them in an ETS table with the shard's
         name.
         """
-        shards = [shard for n in range(SHARDS_MAX) if (shard := f"{name}_shard{n}") in names]
-        tables = [Atom(shard) for shard in shards]
+        shards = count_shards(name, names)
+        if shards > SHARDS_MAX:
+            return Tracker(str(name), UNKNOWN, UNKNOWN, shards)
+        tables = [Atom(f"{name}_shard{n}") for n in range(shards)]
         totals = await self._call([remote_calls.table_size_call(table) for table in tables])
         local_counts = await self._call(
             [remote_calls.presence_count_call(table) for table in tables]
         )
-        return Tracker(str(name), _sum_counts(totals), _sum_counts(local_counts), len(shards))
+        return Tracker(str(name), _sum_counts(totals), _sum_counts(local_counts), shards)
 
     async def _read_topologies(self, name: Atom) -> list[Topology]:
         """Return the running topologies, which are the children of a libcluster supervisor."""
@@ -300,6 +303,11 @@ class LibraryReader:
                 case _:
                     pass
         return sorted(topologies, key=lambda child: child.name)
+
+
+def count_shards(tracker: str, registered: Collection[str]) -> int:
+    """Return the number of shards of a Phoenix tracker, which are numbered from 0."""
+    return next(n for n in range(len(registered) + 1) if f"{tracker}_shard{n}" not in registered)
 
 
 def _candidate_names(registered: Collection[Atom], applications: Collection[str]) -> list[Atom]:

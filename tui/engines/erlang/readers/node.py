@@ -67,6 +67,7 @@ WAITING_MAX: Final = 20_000
 Mnesia copies the whole list.
 """
 _QUEUES: Final = "the message queues"
+_MNESIA_STATE: Final = "Mnesia"
 _MNESIA_LOCKS: Final = "Mnesia's locks"
 _MNESIA_REPLICAS: Final = "Mnesia's table replicas"
 _NO_RESULT: Final = "the node returned no result"
@@ -139,9 +140,10 @@ class NodeReader:
             await self._count_lock_waiters()
             if self.is_due("tables", SLOW_POLL_EVERY_S):
                 await self._read_ets_tables()
+            previous = self.responses.busiest
             self.responses.busiest = await self.processes.read(self.responses.processes)
             self.responses.waits = self.processes.waits
-            self._record_scan_coverage()
+            self._record_scan_coverage(bool(previous))
             self._scan_interval_s = PROCESSES_EVERY_S
         except ErlangError:  # If the whole node is unresponsive, the next poll detects that.
             self.record_check(_QUEUES, False, "the scan of the processes timed out")
@@ -160,10 +162,13 @@ class NodeReader:
             self._due["trees"] = self._clock() + PROCESSES_RETRY_S
         self._scanned = True
 
-    def _record_scan_coverage(self) -> None:
-        """Record whether the process scans have examined every process on the node at least once."""
+    def _record_scan_coverage(self, had_result: bool) -> None:
+        """Record whether the process scans have examined every process on the node at least once.
+
+        One scan without a result is normal after the number of processes has shrunk.
+        """
         if not self.responses.busiest:
-            self.record_check(_QUEUES, self._scanned_count > 0)
+            self.record_check(_QUEUES, had_result)
             return
         self._scanned_count += SLICE
         reason = f"only {self._scanned_count:,} processes have been examined so far"
@@ -217,10 +222,11 @@ class NodeReader:
     async def read_applications(self, stopped: ApplicationStatusReader) -> None:
         state = self.responses
         state.broker, state.broker_skipped = await read_broker(self.name, self._call)
-        state.applications = versions((await self._call([remote_calls.APPLICATIONS]))[0])
+        running = versions((await self._call([remote_calls.APPLICATIONS]))[0])
+        state.applications = running or state.applications
         applications = await stopped.read()
         state.application_states = applications or state.application_states
-        self.record_check("the applications", applications is not None)
+        self.record_check("the applications", applications is not None and bool(running))
 
     async def read_limits_and_locks(self) -> None:
         state = self.responses
@@ -243,6 +249,7 @@ class NodeReader:
             pairs = (await self._call([remote_calls.LOST]))[0]
             state.lost = frozenset(tuple(node_names(pair)) for pair in items(pairs))
         registered_names = atoms(registered)
+        self.record_check("the cluster libraries", bool(registered_names))
         on_registered(registered)
         state.names_total, state.names = await self._read_name_counts(
             names, remote_calls.NAMES, remote_calls.global_whereis_call
@@ -277,8 +284,8 @@ class NodeReader:
             state.mnesia_nodes = state.mnesia_schema = ()
             state.mnesia_refused, state.mnesia_reads, state.mnesia_copies = frozenset(), {}, {}
             state.mnesia_lock = None
-            self.record_check(_MNESIA_LOCKS, True)
-            self.record_check(_MNESIA_REPLICAS, True)
+            for subject in (_MNESIA_STATE, _MNESIA_LOCKS, _MNESIA_REPLICAS):
+                self.record_check(subject, True)
             return
         nodes, schema, tables, elsewhere, waiting = await self._call(
             [
@@ -292,24 +299,24 @@ class NodeReader:
         reads = {str(table): node for table, node in pairs(elsewhere) if isinstance(node, Atom)}
         state.mnesia_refused = frozenset(table for table, node in reads.items() if node == NOWHERE)
         state.mnesia_reads = {t: NodeId(node) for t, node in reads.items() if node != NOWHERE}
-        self.record_check(
-            _MNESIA_LOCKS,
-            as_integer(waiting) <= WAITING_MAX,
-            f"more than {WAITING_MAX:,} transactions are waiting",
-        )
-        self.record_check(
-            _MNESIA_REPLICAS,
-            state.mnesia_tables <= MNESIA_TABLES_MAX,
-            f"there are more than {MNESIA_TABLES_MAX:,} tables",
-        )
-        if as_integer(waiting) <= WAITING_MAX:  # Otherwise the previous value is kept.
-            state.mnesia_lock = (
-                mnesia_lock(await self._run(LOCKS, [])) if as_integer(waiting) else None
-            )
+        is_read = all((state.mnesia_nodes, state.mnesia_schema, state.mnesia_tables))
+        self.record_check(_MNESIA_STATE, is_read and isinstance(elsewhere, list))
+        if as_integer(waiting) > WAITING_MAX:  # The previous lock is kept.
+            reason = f"more than {WAITING_MAX:,} transactions are waiting"
+            self.record_check(_MNESIA_LOCKS, False, reason)
+        else:
+            locks = await self._run(LOCKS, []) if as_integer(waiting) else []
+            state.mnesia_lock = mnesia_lock(locks)
+            has_result = isinstance(locks, tuple) and locks[:1] == ("value",)
+            self.record_check(_MNESIA_LOCKS, waiting == 0 or has_result)
         if state.mnesia_tables > MNESIA_TABLES_MAX:
             state.mnesia_copies = {}
+            reason = f"there are more than {MNESIA_TABLES_MAX:,} tables"
+            self.record_check(_MNESIA_REPLICAS, False, reason)
         elif self.is_due("copies", COPIES_EVERY_S):
-            state.mnesia_copies = mnesia_tables((await self._call([remote_calls.MNESIA_COPIES]))[0])
+            (copies,) = await self._call([remote_calls.MNESIA_COPIES])
+            state.mnesia_copies = mnesia_tables(copies)
+            self.record_check(_MNESIA_REPLICAS, bool(pairs(copies)))  # The schema is a table too.
 
     async def _read_name_counts(
         self, count: CallAnswer, list_call: RemoteCall, lookup_call: Callable[[Term], RemoteCall]

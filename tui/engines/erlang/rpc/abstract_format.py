@@ -24,6 +24,7 @@ READS: Final = frozenset(
         ("erlang", "system_info", 1), ("erlang", "registered", 0), ("erlang", "phash2", 2),
         ("erlang", "external_size", 1), ("inet", "getstat", 2), ("init", "get_status", 0),
         ("lists", "zip3", 3), ("lists", "max", 1), ("lists", "append", 2), ("maps", "with", 2), ("sys", "get_state", 1),
+        ("lists", "append", 1), ("lists", "last", 1), ("sys", "get_status", 2),
     }
 )  # fmt: skip
 """The functions that programs can call, either directly or through `lists`."""

@@ -62,6 +62,13 @@ CASES = {
     "pool is being migrated safely": (pubsub(1, 1), pubsub(2, 1), []),
     "pg is out of sync": (pubsub(1, 1, [A]), pubsub(1, 1), ["pubsub-members-differ"]),
     "node without PubSub": (pubsub(1, 1, [A]), {}, []),
+    "equal trackers": (*[{"trackers": {"Presence": 4}}] * 2, []),
+    "tracker pools differ": (
+        {"trackers": {"Presence": 16}},
+        {"trackers": {"Presence": 32}},
+        ["tracker-pools-differ"],
+    ),
+    "tracker has stopped": ({"trackers": {"Presence": 4}}, {"trackers": {"Presence": 0}}, []),
     "equal rings": (ring(A, B), ring(A, B), []),
     "ring lacks a member": (ring(A, B), ring(A), ["rings-differ"]),
     "ring is empty on one node": (ring(A, B), ring(), ["rings-differ"]),

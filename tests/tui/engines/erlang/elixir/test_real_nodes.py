@@ -38,7 +38,7 @@ async def first_alarm(shop):
 
 
 def suggested_command(finding):
-    match = re.fullmatch(r"run (.*\)) (there|on \S+)", finding.next_step)
+    match = re.fullmatch(r".*?run (.*\)) (there|on \S+)", finding.next_step)
     assert match
     return match[1]
 
@@ -173,3 +173,45 @@ async def test_node_that_shuts_down_slowly_is_not_reported_as_hung(shop):
         return monotonic() > deadline and B in poll.rows
 
     await until(shop.adapter, has_ended)
+
+
+@pytest.mark.parametrize("gate", ["gate", f"{{gate, '{B}'}}"], ids=["local", "remote"])
+async def test_state_machine_that_postpones_all_calls_is_reported(shop, gate):
+    await on_both(shop, "gate:start()")
+    await shop.a.evaluate(f"gate:callers({gate}, enter, 60)")
+    host = shop.a if gate == "gate" else shop.b
+    (finding,) = (await settled(shop)).findings
+    assert (finding.subcode, finding.nodes) == ("calls-postponed", (host.name,))
+    assert "60 calls" in finding.cause
+    assert await host.evaluate(suggested_command(finding)) == "{closed,[]}"
+    await host.evaluate("gen_statem:cast(gate, open)")
+    await until(shop.adapter, lambda poll: not subcodes(poll))
+
+
+async def test_deferred_replies_are_normal_and_a_few_postponed_calls_are_unverified(shop):
+    await on_both(shop, "gate:start(), gate:callers(gate, wait, 60)")
+    await shop.b.evaluate("gate:callers(gate, enter, 2)")
+    poll = await settled(shop)
+    assert (subcodes(poll), [check.nodes for check in poll.skipped_checks]) == (set(), [(B,)])
+    assert await shop.a.evaluate("persistent_term:get(queries)") == "1"
+
+
+async def test_state_machine_is_not_queried_without_a_caller_or_if_it_is_large(shop, monkeypatch):
+    await on_both(shop, "gate:start(), monitor(process, gate), ok")
+    monkeypatch.setattr("tui.engines.erlang.elixir.state_machines.MACHINE_BYTES_MAX", 100)
+    await shop.b.evaluate("gate:callers(gate, enter, 60)")
+    assert [check.nodes for check in (await settled(shop)).skipped_checks] == [(B,)]
+    await on_both(shop, "persistent_term:get(queries, ok)")
+
+
+async def test_presence_pools_separate_schemas_and_unread_registries_are_reported(shop):
+    await shop.a.evaluate("'Elixir.Phoenix.Tracker':boot(64)")
+    await shop.b.evaluate("'Elixir.Phoenix.Tracker':boot(128)")
+    await on_both(shop, "application:load({application, syn, []}), application:start(syn)")
+    await on_both(shop, "mnesia:start(), {atomic, ok} = mnesia:create_table(logins, []), ok")
+    poll = await settled(shop)
+    assert {(finding.subcode, finding.alarm) for finding in poll.findings} == {
+        ("tracker-pools-differ", True),
+        ("mnesia-never-joined", False),
+    }
+    assert [(check.subject, check.nodes) for check in poll.skipped_checks] == [("syn", (A, B))]

@@ -20,6 +20,7 @@ from tests.tui.engines.erlang.scenarios import (
     findings_of,
     nodes,
     one_link_missing,
+    own_schema,
     with_applications,
     with_lock,
     with_processes,
@@ -47,6 +48,7 @@ DIAGNOSES = {
         ("data-diverges", "mnesia-split", "abc"),
         ONLY_C_HAS_TABLE,
     ],
+    "mnesia never joined": [("not-connected", "mnesia-never-joined", "ab")],
     "copy holder never seen": [("copies-missing", "copy-holder-stopped", "d")],
     "copy holder dead": [("copies-missing", "copy-holder-dead", "d")],
     "two copy holders dead": [("copies-missing", "copy-holder-dead", "cd")],
@@ -215,3 +217,22 @@ def test_successive_short_locks_are_not_reported():
     for second in range(9):
         answers = with_lock(20 + second)
         assert judge.check(answers, ALL_RESPOND, frozenset(), 1 + second * 1_000_000)[0] == ()
+
+
+@pytest.mark.parametrize(
+    ("other", "is_reported"),
+    [
+        (own_schema(B, "sess", "cart"), True),
+        (own_schema(B), True),
+        (own_schema(B, "sess", majority=True), True),
+        (own_schema(B, "sess", applications=NodeApplications(runs=frozenset({"observer"}))), True),
+        (own_schema(B, "cart"), False),
+        (own_schema(B, "sess", applications=NodeApplications(runs=QUIZ)), False),
+        (own_schema(B, "sess", majority=True, applications=NodeApplications(runs=QUIZ)), False),
+    ],
+)
+def test_separate_mnesia_schemas_are_a_notice_only_within_one_application(other, is_reported):
+    _, findings = diagnose(own_schema(A, "sess") | other)
+    assert [(f.subcode, f.alarm) for f in findings] == [
+        ("mnesia-never-joined", False)
+    ] * is_reported

@@ -20,7 +20,11 @@ from tui.engines.erlang.elixir.health.processes import (
     find_duplicate_names,
     find_hung_processes,
 )
-from tui.engines.erlang.elixir.health.routing import find_pubsub_problems, find_ring_problems
+from tui.engines.erlang.elixir.health.routing import (
+    find_pubsub_problems,
+    find_ring_problems,
+    find_tracker_problems,
+)
 from tui.engines.erlang.elixir.state import States
 from tui.engines.findings import CandidateFinding, FindingTracker
 
@@ -61,6 +65,7 @@ class ApplicationHealthChecker:
             (find_horde_problems(steady, states.keys(), reported), CONVERGES_US),
             (describe_duplicates(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),
+            (find_tracker_problems(steady), CONVERGES_US),
             (find_ring_problems(steady, states.keys()), CONVERGES_US),
         )
         findings, unsettled = self._tracker.update(
@@ -72,7 +77,7 @@ class ApplicationHealthChecker:
             at,
         )
         # The start of a problem that was timed before it became a candidate isn't known here.
-        timed = ("name-runs-twice", "deadlock", "supervisor-hung", "server-hung")
+        timed = ("name-runs-twice", "deadlock", "supervisor-hung", "server-hung", "calls-postponed")
         predates = self._tracker.began + FIRST_READS_US
         return tuple(
             replace(finding, since=0)

@@ -80,6 +80,8 @@ def _check_member_agreement(states: States, instances: Instances) -> Finding | N
     name = format_literal(horde.name)
     members = f"Enum.map([node() | Node.list()], &{{{name}, &1}})"
     step = f"run Horde.Cluster.set_members({name}, {members}) on {node}"
+    if horde.is_registry:
+        step = f"to join them, which stops all but one process of each name, {step}"
     effect = "names are not unique" if horde.is_registry else "processes may not fail over"
     verb = "doesn't count" if is_listed else "doesn't list"
     return Finding(
@@ -89,7 +91,7 @@ def _check_member_agreement(states: States, instances: Instances) -> Finding | N
         tuple(sorted({name for pair in excluded or differing for name in pair})),
         next_step=f"check the log of {joined(missing)}" if is_listed else step,
         short=f"The members of {horde.label} differ",
-        short_step="" if is_listed else "call Horde.Cluster.set_members/2",
+        short_step="" if is_listed or horde.is_registry else "call Horde.Cluster.set_members/2",
         subcode="horde-members-differ",
         link="matrix",
     )

@@ -67,7 +67,7 @@ def find_hung_processes(states: States) -> Iterator[tuple[str, Finding]]:
     is the cause.
     """
     blocked = {server.process: server for state in states.values() for server in state.blocked}
-    hung = {pid: server for pid, server in blocked.items() if server.blocked_s >= CALL_S}
+    hung = {p: s for p, s in blocked.items() if s.blocked_s >= CALL_S and not s.may_be_deliberate}
     callees = {
         (plain_name(Atom(name)), str(pid.node)): pid
         for state in states.values()
@@ -141,13 +141,14 @@ def _deadlock_finding(
     members = [NodeId(f"`{labels.get(pid) or format_pid(pid)}` on {pid.node}") for pid in cycle]
     victim = next((pid for pid in cycle if pid in children), server.process)
     pid = shell.call("c", "pid", "0", str(victim.id), str(victim.serial))
+    kill = shell.call("erlang", "exit", pid, shell.format_atom("kill"))
     return Finding(
         "messages-wait",
         f"Calls hang at {members[0]}: deadlock",
         f"{joined(members)} wait for each other",
         tuple(sorted({NodeId(str(pid.node)) for pid in cycle})),
-        next_step=f"run {shell.call('erlang', 'exit', pid, shell.format_atom('kill'))} on {victim.node}",
-        short_step="kill one of them",
+        next_step=f"to kill one of them, which loses its state, run {kill} on {victim.node}",
+        short_step="kill one of them, which loses its state",
         subcode="deadlock",
     )
 
@@ -155,6 +156,19 @@ def _deadlock_finding(
 def _hung_process_finding(server: BlockedProcess, shell: Shell) -> Finding:
     node = NodeId(str(server.process.node))
     subject = f"`{server.label or format_pid(server.process)}` on {node}"
+    if server.postponed:
+        pid = shell.call("c", "pid", "0", str(server.process.id), str(server.process.serial))
+        cause = f"the state machine has postponed {counted(server.postponed, 'call')}"
+        return Finding(
+            "messages-wait",
+            f"Calls hang at {subject}",
+            f"{cause}, the oldest for over {CALL_S:.0f} s",
+            (node,),
+            next_step=f"to see its state, run {shell.call('sys', 'get_state', pid)} there",
+            short_cause=cause,
+            short_step="inspect its state",
+            subcode="calls-postponed",
+        )
     if server.child:
         child = f"`{server.child_label}` {format_pid(server.child)}"
         cause = f"its child {child} has been starting for over {CALL_S:.0f} s"

@@ -1,4 +1,4 @@
-"""Checks that every node routes broadcasts and keys in the same way, with Phoenix.PubSub and libring."""
+"""Checks that every node routes broadcasts, presences and keys alike, with Phoenix and libring."""
 
 from __future__ import annotations
 
@@ -88,6 +88,27 @@ def _check_shard_members(
     )
 
 
+def find_tracker_problems(states: States) -> Iterator[tuple[str, Finding]]:
+    """Yield a `(name, finding)` pair for each tracker whose `pool_size` differs between nodes.
+
+    A topic's shard is its hash modulo the pool size, and a shard replicates only to its namesakes.
+    """
+    for name in sorted({name for state in states.values() for name in state.trackers}):
+        sizes = {n: size for n, state in states.items() if (size := state.trackers.get(name))}
+        if pairs := [(a, b) for a, b in connected_pairs(states, sizes) if sizes[a] != sizes[b]]:
+            first, second = pairs[0]
+            finding = Finding(
+                "views-differ",
+                f"The nodes list different presences in {name}",
+                f"pool_size is {sizes[first]} on {first} and {sizes[second]} on {second}",
+                tuple(sorted({node for pair in pairs for node in pair})),
+                next_step="set the same pool_size for the tracker on every node",
+                short=f"The shards of {name} differ",
+                subcode="tracker-pools-differ",
+            )
+            yield name, finding
+
+
 def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[tuple[str, Finding]]:
     """Yield a `(ring name, finding)` pair for each problem with a libring hash ring."""
     for name in sorted({name for state in states.values() for name in state.rings}):
@@ -120,7 +141,7 @@ def _check_inspectors_in_ring(
     return Finding(
         "queries-refused",
         f"Ring {name} routes {fraction} of its keys to {joined(members)}",
-        "an earlier masterless command stayed in the ring",
+        "the ring has added another masterless command",
         tuple(nodes),
         next_step=f"run {calls} on {', '.join(nodes)}",
         subcode="ring-owner-inspector",
@@ -139,7 +160,7 @@ def _check_ring_agreement(
         return None
     odd, usual = max(pairs, key=lambda pair: frequency[rings[pair[1]]] - frequency[rings[pair[0]]])
     others = [node for node in rings if rings[node] == rings[usual]]
-    cause = "the members have different weights"
+    cause = "the members are the same, but their positions differ"
     if missing := sorted({*rings[usual].members} - {*rings[odd].members}):
         cause = f"the ring on {odd} lacks {joined(missing)}"
     elif extra := sorted({*rings[odd].members} - {*rings[usual].members}):
