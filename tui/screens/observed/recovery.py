@@ -13,7 +13,7 @@ from tui.scene import Scene
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
-from tui.screens.panels.stages import RECENT_US
+from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info
@@ -34,6 +34,8 @@ def shown_recovery(scene: Scene, incident: Incident | None, *, recent: bool) -> 
     If `incident` is None, return the latest recovery. In that case, `recent` limits the search to
     recoveries that are in progress or have ended recently.
     """
+    if recent and incident is None and is_total_outage(scene):
+        return None
     for recovery in reversed(scene.view.observed.recoveries):
         stages = recovery.stages
         latest = max(recovery.began, *(stage.ended_at for stage in stages))

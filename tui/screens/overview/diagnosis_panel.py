@@ -194,8 +194,11 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Diagnosi
 def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_DiagnosisRow]:
     """Yield rows with the details that nodes report, starting with the selected node.
 
-    The available rows are shared among the nodes, and a detail is never truncated.
+    The available rows are shared among the nodes, and a detail is never truncated. The details are
+    omitted while a member is down, because those of the other nodes don't explain its failure.
     """
+    if any(alarm.subcode in MEMBER_STATES for alarm in _ordered_alarms(scene)):
+        return
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]

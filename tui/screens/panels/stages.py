@@ -161,11 +161,18 @@ def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
     return [each for each in scene.view.incidents if (each.fault, each.began) == cause]
 
 
+def is_total_outage(scene: Scene) -> bool:
+    """Return whether no node of an external system responds. Its incidents are then out of date,
+    because they are built from the reports of surviving nodes.
+    """
+    return engine_info(scene.view) is not None and not agreement(scene.view, scene.now).observers
+
+
 def recent_incident(scene: Scene) -> Incident | None:
     """Return the incident to display, but only if it is ongoing or ended recently. Otherwise,
     return None.
     """
-    incident = displayed_incident(scene)
+    incident = None if is_total_outage(scene) else displayed_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
     return incident

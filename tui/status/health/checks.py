@@ -145,7 +145,15 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
     if code == "writes-refused":
         impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
-    return Finding(code, impact, nodes=tuple(names), subcode=state)
+    step = first_step = ""
+    is_explained = any(finding.alarm for finding in view.troubles)
+    if state == "dead" and engine_info(view) is not None and not is_explained:
+        # A stopped process, a paused one and a blocked link look alike from here.
+        first_step = f"check the process and the log of {joined(names)}"
+        step = f"{first_step}; if the process is running, test the connection from a peer"
+    return Finding(
+        code, impact, nodes=tuple(names), next_step=step, first_step=first_step, subcode=state
+    )
 
 
 def _failing_api_alarm(view: ClusterView, membership: Agreement) -> Finding | None:

@@ -91,13 +91,13 @@ def row(name: NodeId, *, lost: bool) -> PolledNode:
     )
 
 
-def scene() -> Scene:
-    """Return the scene after six seconds of polls. The last node is killed in the third second."""
+def scene(phases: tuple[tuple[NodeId, ...], ...] = ((), (LOST,))) -> Scene:
+    """Return the scene after three seconds of polls for each phase, which lists the stopped nodes."""
     teller, view = PollDiffer(START // 1_000), ClusterView()
-    for tick in range(24):
-        lost = tick >= 12
-        rows = {name: row(name, lost=lost) for name in NAMES if not (lost and name == LOST)}
-        silent = {LOST: f"{LOST} hung up"} if lost else {}
+    for tick in range(12 * len(phases)):
+        down = phases[tick // 12]
+        rows = {name: row(name, lost=LOST in down) for name in NAMES if name not in down}
+        silent = {name: f"{name} hung up" for name in down}
         looked = Poll(START + tick * 250_000, 250_000, rows, silent, TELLING)
         view = fold(view, teller.diff(looked))
     return Scene(view, view.at, source=f"erlang://{NAMES[0]}", selected=NAMES[0])
@@ -155,6 +155,24 @@ def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
     assert_golden_body(
         f"foreign-erlang-applications-{size[0]}x{size[1]}", applications.paint(scene(), *size)
     )
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("size", SIZES)
+def test_diagnosis_of_a_dead_node_has_a_step_instead_of_details(size: tuple[int, int]) -> None:
+    text = "\n".join(said(home.paint(scene(), *size)))
+    assert "→ check the process" in text
+    assert "limit of" not in text
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("phases", [((), (LOST,), (), NAMES), ((), (LOST,), NAMES)])
+def test_recovery_panel_omits_an_earlier_incident_during_a_total_outage(phases) -> None:
+    lines = said(home.paint(scene(phases), 120, 36))
+    panel = "\n".join(lines[next(n for n, line in enumerate(lines) if "╭ 5 Recovery" in line) :])
+    assert "Action needed" in panel
+    assert "went silent" not in panel
+    assert "✓" not in panel
 
 
 def test_only_the_busiest_of_similar_workers_are_drawn() -> None:

@@ -139,6 +139,7 @@ class ApplicationMonitor:
             rows={name: self._with_application_details(row) for name, row in poll.rows.items()},
             findings=tuple(sorted((*poll.findings, *findings), key=lambda entry: not entry.alarm)),
             unsettled=poll.unsettled or is_pending,
+            pending=(*poll.pending, *self._checker.pending),
             measuring=poll.measuring or is_pending,
             named_processes=self._named_processes(),
             skipped_checks=(*poll.skipped_checks, *self._skipped_checks()),

@@ -43,6 +43,11 @@ class ApplicationHealthChecker:
         self._tracker = FindingTracker()
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
+    @property
+    def pending(self) -> tuple[Finding, ...]:
+        """The problems of the latest check that were too recent to report."""
+        return self._tracker.pending
+
     def check(
         self, states: States, reported: Set[NodeId], at: int
     ) -> tuple[tuple[Finding, ...], bool]:
