@@ -163,7 +163,7 @@ function that created its state as its initial call.
 _CALL_TAGS: Final[Constant] = [((Atom("$gen_call"), _FIRST, _ANY), [], [_FIRST])]
 _IS_IDLE_MACHINE: Final[Constant] = [
     (([(_ANY, 0), (_ANY, (Atom("gen_statem"), Atom(function), _ANY))], _FIRST), [], [_FIRST])
-    for function in ("loop_receive", "loop_hibernate")
+    for function in ("loop", "loop_receive", "loop_hibernate")  # The name depends on the release.
 ]
 _MONITOR_COUNT: Final[Constant] = [
     (
