@@ -81,6 +81,12 @@ class Schedule(Struct, frozen=True, kw_only=True):
     """
 
 
+class SlowQueryError(PollError):
+    """A node responds, but hasn't finished one query. The poller keeps the connection open, so that
+    the next `fetch` can wait for the same query instead of repeating it.
+    """
+
+
 class Peer(NamedTuple):
     """A cluster member that a node lists in its reply."""
 
@@ -359,7 +365,8 @@ class Poller(Generic[Reply]):
                     reply = await client.fetch()
             except Exception as error:
                 endpoint._timeout = None
-                await client.close()
+                if not isinstance(error, SlowQueryError):
+                    await client.close()
                 return (
                     error
                     if isinstance(error, PollError)

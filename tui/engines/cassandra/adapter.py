@@ -5,9 +5,9 @@
 `cassandras://` uses TLS and accepts the options `cacert`, `cert` and `key`.
 
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
-the node's opinion of its peers, and `placement` computes each keyspace's ring from the tokens.
-`availability`, `health` and `streams` turn the reports of all nodes into findings, and `recovery`
-turns the reports into stages.
+the node's opinion of its peers, `links` finds its broken links, and `placement` computes the rings.
+`availability`, `health` and `streams` turn the reports of all nodes into findings, `recovery` turns
+them into stages, and `evidence` states what they verify.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.runtime import clock
+from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observed import PeerTraffic, RingLayout, SystemTraits
 from cluster.values.snapshot import EngineInfo, HintCount
@@ -27,7 +28,8 @@ from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient
 from tui.engines.cassandra.connection import Access
-from tui.engines.cassandra.liveness import LivenessEstimator
+from tui.engines.cassandra.evidence import evidence_of, skipped_checks
+from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
 from tui.engines.cassandra.placement import Factors, TokenOwner, place
 from tui.engines.cassandra.recovery import Recovery
 from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, to_epoch_us
@@ -46,7 +48,7 @@ HINT_DELAY_US: Final = 30_000_000
 once the target is up and has the same schema.
 """
 RECOVERY_NOTES: Final = (
-    ("once the network heals", "the nodes reconnect and deliver their hints automatically"),
+    ("once the nodes reach each other", "they deliver their hints automatically"),
 )
 
 
@@ -78,7 +80,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         """
 
     def connect(self, endpoint: Endpoint[NodeReport]) -> CassandraClient:
-        return CassandraClient(endpoint.address, self._access, endpoint.report_change)
+        return CassandraClient(endpoint, self._access)
 
     def identify(self, reply: NodeReport) -> str:
         return reply.name
@@ -87,13 +89,19 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         """Yield the members that a reply lists.
 
         If a member was down when the polled node started, gossip has no client address for that
-        member. The member is then assumed to use the same client port as the polled node.
+        member. The member is then assumed to use the same client port as the polled node. Gossip
+        doesn't announce `native_transport_port_ssl` either, so a TLS port that differs from the
+        polled node's announced port is tried first.
         """
-        port = reply.address.rpartition(":")[2]
+        port, own = reply.address.rpartition(":")[2], reply.gossip.get(reply.name)
+        has_tls_port = self._access.tls and own and not own.client_address.endswith(f":{port}")
         for name in reply.verdicts.keys() & reply.gossip.keys():
             row = reply.gossip[name]
             host = f"[{row.address}]" if ":" in row.address else row.address
-            yield Peer(name, (row.client_address or Address(f"{host}:{port}"),))
+            announced = row.client_address or Address(f"{host}:{port}")
+            other = Address(f"{announced.rpartition(':')[0]}:{port}")
+            is_candidate = has_tls_port and other not in (announced, reply.address)
+            yield Peer(name, (other, announced) if is_candidate else (announced,))
 
     def fingerprint(self, reply: NodeReport) -> object:
         members = {n: (r.status, r.schema, r.client_address) for n, r in reply.gossip.items()}
@@ -103,7 +111,8 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         state = self._state
         reply = state.reports.get(reply.name, reply) if state else reply
         left = {name for name, row in reply.gossip.items() if row.status in DEPARTED}
-        left |= self._addresses.keys() - state.owners.keys() - state.joining if state else set()
+        if state and reply.name in state.reports:
+            left |= self._addresses.keys() - state.owners.keys() - state.joining
         states = dict.fromkeys(left, MemberState.LEFT)
         states |= {name: _member_state(verdict) for name, verdict in reply.verdicts.items()}
         opinions = {
@@ -145,6 +154,12 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         covered = {*state.joining, *availability.unresponsive_owners(state, "timeout")}
         yield from super().check(replies, {n: e for n, e in errors.items() if n not in covered})
 
+    def evidence(
+        self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
+    ) -> Evidence | None:
+        del replies, errors
+        return self._state and evidence_of(self._state)
+
     def _update_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""
         endpoints, at = self.poller.endpoints, clock.now()
@@ -154,11 +169,20 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         }
         if not replies:
             return None
-        state = self._state = ClusterState(self._estimator.update(replies, errors, at), errors, at)
-        for reply in replies.values():
+        # A pause is harmless only while all other nodes work.
+        crashed = [e for e in endpoints if e.error and e.error.kind in CRASH_KINDS]
+        slow = [
+            e.reply.name
+            for e in crashed
+            if len(crashed) == 1 and e.reply and at - e.reply.at < PAUSE_US
+            if e.error and e.error.kind == "timeout"
+        ]
+        reports = self._estimator.update(replies, errors, slow, at)
+        state = self._state = ClusterState(reports, errors, slow, at)
+        for reply in state.reports.values():
             if not reply.verdicts.keys() <= self._addresses.keys():
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
-        self._addresses |= {name: reply.address for name, reply in replies.items()}
+        self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
         return state
 
@@ -188,7 +212,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             unsettled=measuring,
             measuring=measuring,
             recovery=tuple(self._recovery.stages(state)),
-            skipped_checks=tuple(health.skipped_checks(state)),
+            skipped_checks=tuple(skipped_checks(state)),
         )
 
 

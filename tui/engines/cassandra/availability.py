@@ -11,18 +11,24 @@ from typing import Final, NamedTuple
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.engines.cassandra.liveness import PAUSE_US
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
-from tui.engines.cassandra.replies import STOPPED
+from tui.engines.cassandra.replies import HIBERNATING, REMOVING, STOPPED
 from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent
-from tui.engines.checks import quorum_size
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
+from tui.engines.poller import SlowQueryError
 from tui.view.format import counted, joined, with_verb
 
 DISAGREEMENT_US: Final = 3_000_000
 """Microseconds for which nodes may disagree, because each one runs its own failure detector."""
 ESTIMATE_NOTE: Final = "estimated from gossip"
-NETWORK_STEP: Final = "restore the network connection to the storage port"
+LINK_STEP: Final = "check the storage port between the nodes"
+LINK_CAUSES: Final = (
+    "the likely causes are a firewall or a route (run nc -z with the peer's address and storage "
+    "port), internode TLS (search the logs for SSLHandshakeException), and overload (run nodetool "
+    "tpstats)"
+)
 SHORT_STEP_MAX: Final = 60
 """Number of characters that fit in the dashboard's line for the next step."""
 STARTUP_US: Final = 300_000_000
@@ -42,8 +48,11 @@ START: Final = RecoveryAction("start", "Start the node")
 RESTART: Final = RecoveryAction("restart", "Restart the node")
 RESUME: Final = RecoveryAction("resume or restart", "Resume the node")
 START_OR_RECONNECT: Final = RecoveryAction("start or reconnect", "Start the node")
-RECONNECT: Final = RecoveryAction(f"{NETWORK_STEP} of", "Reconnect")
+RECONNECT: Final = RecoveryAction("check the storage port of", "Reconnect")
 AWAIT_REPLACEMENT: Final = RecoveryAction("wait for the replacement of", "Stream data")
+AWAIT_REMOVAL: Final = RecoveryAction("follow nodetool removenode status for", "Remove the node")
+ENABLE_GOSSIP: Final = RecoveryAction("run nodetool enablegossip on", "Enable gossip")
+JOIN: Final = RecoveryAction("run nodetool join on", "Join the ring")
 
 
 class Shortage(NamedTuple):
@@ -58,9 +67,7 @@ class Shortage(NamedTuple):
 
 def check(state: ClusterState) -> Iterator[CandidateFinding]:
     """Yield the findings about availability, most severe first."""
-    views: dict[frozenset[NodeId], list[NodeId]] = {}
-    for name, report in state.reports.items():
-        views.setdefault(report.down | state.down, []).append(name)
+    views = state.views
     undersized = list(_shortages(state, frozenset()))
     permanent = {(s.dc, s.group.names) for s in undersized}
     outages: list[tuple[list[Shortage], frozenset[NodeId], list[NodeId]]] = []
@@ -81,8 +88,9 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding, lasts_us, number, report_at_once=True)
     for number, finding in enumerate(_check_factors(state, undersized)):
         yield CandidateFinding(finding, object_id=-1 - number)
-    if dead := ordered(state.down.intersection(state.owners) - explained):
+    if dead := ordered(state.down.intersection(state.owners) - explained - state.withdrawn):
         yield CandidateFinding(_dead_owner_finding(state, dead, clients_fail=bool(outages)))
+    yield from map(CandidateFinding, (*_check_links(state), *_check_withdrawn_nodes(state)))
     yield from _check_liveness_disagreement(state)
     yield from _check_client_ports(state)
 
@@ -95,12 +103,9 @@ def _severity(shortage: Shortage) -> tuple[bool, bool, float]:
 def _shortages(state: ClusterState, down: frozenset[NodeId]) -> Iterator[Shortage]:
     live = state.owners.keys() - down
     for group in state.groups:
-        levels = [("QUORUM", ANY_DC, sum(factor for _, factor in group.factors))]
-        if len(group.factors) > 1:
-            levels += [("LOCAL_QUORUM", dc, factor) for dc, factor in group.factors]
-        for level, dc, factor in levels:
+        for level, dc, needed in state.levels(group):
             counted_nodes = {name for name in live if dc in (ANY_DC, state.owners[name].dc)}
-            ranges = under_replicated_ranges(group.layout, counted_nodes, quorum_size(factor))
+            ranges = under_replicated_ranges(group.layout, counted_nodes, needed)
             if ranges.share:
                 yield Shortage(level, dc, group, ranges)
 
@@ -126,7 +131,7 @@ def _check_factors(state: ClusterState, undersized: Sequence[Shortage]) -> Itera
             "queries-refused" if worst else "replicas-reduced",
             f"{worst.level if worst else 'Consistency level ALL'} fails for {group.label}{scope}",
             f"the replication factor is {' and '.join(excess)}", alarm=worst is not None,
-            next_step="add nodes, or correct the replication with ALTER KEYSPACE",
+            next_step="add nodes, or correct the replication with ALTER KEYSPACE and then run nodetool repair --full",
             short_step="add nodes, or run ALTER KEYSPACE", subcode="too-few-nodes", rings=group.names,
         )  # fmt: skip
 
@@ -164,12 +169,19 @@ def _quorum_finding(
         impact += f", and {percent(lost)} of {group.names[0]} has no live replica"
     if any(shortage.group.is_auth for shortage in shortages):
         cause += f", so logins can {'fail' if group.is_auth else 'fail too'}"
+    first = step = _recovery_advice(state, names, coordinators)
+    fixable = [name for name in names if name in state.down or name in state.withdrawn]
+    actions = {recovery_action_of(state, name) for name in names}
+    if RECONNECT in actions:
+        step += f"; {LINK_CAUSES}"
+    if START in actions or START_OR_RECONNECT in actions:
+        step += "; don't substitute an empty node, because a failed node might hold the only replica of some writes"
     return Finding(
         "queries-refused", impact, cause, names,
-        must_start=tuple(name for name in stopped if state.failure_of(name) == "refused"),
-        next_step=_recovery_advice(state, names, coordinators), short=short, short_cause=brief,
+        must_start=tuple(n for n in stopped if recovery_action_of(state, n) in (START, RESTART)),
+        next_step=step + _stop_note(state, names), first_step=first, short=short, short_cause=brief,
         subcode="no-local-quorum" if dc else "no-quorum", link="ring", rings=rings,
-        short_step=_short_recovery_advice(state, stopped) if stopped else NETWORK_STEP,
+        short_step=_short_recovery_advice(state, fixable) if fixable else LINK_STEP,
     )  # fmt: skip
 
 
@@ -197,12 +209,23 @@ def _dead_owner_finding(
     ]
     if can_be_lost and not clients_fail and not state.unlisted_peers():
         name = can_be_lost[0]
-        step += f"; if {'it' if len(dead) == 1 else name} is lost, {_replacement_advice(name)}"
+        step += f"; if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, {_replacement_advice(name)}"
+    step += _stop_note(state, dead)
     return Finding(
         "copies-missing", impact, cause, dead, next_step=step, first_step=first,
         short_step=_short_recovery_advice(state, dead), short_cause=brief, subcode="dead-owner",
         link="ring", rings=rings,
     )  # fmt: skip
+
+
+def _stop_note(state: ClusterState, names: Collection[NodeId]) -> str:
+    """Return the checks for the nodes whose gossip status has several causes."""
+    statuses = {state.status_of(name) for name in names if name not in state.withdrawn}
+    notes = {
+        STOPPED: "a node also announces its shutdown after a disk error, so check its log and free space first",
+        HIBERNATING: "if nodetool netstats shows no replacement there, check whether the node was started with -Dcassandra.join_ring=false",
+    }  # fmt: skip
+    return "".join(f"; {note}" for status, note in notes.items() if status in statuses)
 
 
 def _replacement_advice(name: NodeId) -> str:
@@ -213,11 +236,35 @@ def _replacement_advice(name: NodeId) -> str:
     )
 
 
+def _check_links(state: ClusterState) -> Iterator[Finding]:
+    if links := state.broken_links:
+        more = f", and on {counted(len(links) - 1, 'other link')}" if len(links) > 1 else ""
+        yield Finding(
+            "links-missing", f"Requests between {joined(links[0])} time out{more}",
+            "the nodes consider each other up, but their messages aren't sent",
+            ordered({name for link in links for name in link}), next_step=LINK_CAUSES,
+            short_cause="messages aren't sent", short_step=LINK_STEP, subcode="link-broken",
+        )  # fmt: skip
+
+
+def _check_withdrawn_nodes(state: ClusterState) -> Iterator[Finding]:
+    for status, cause, subcode in (
+        (STOPPED, "gossip is disabled", "gossip-disabled"),
+        (HIBERNATING, "it was started without joining the ring", "ring-not-joined"),
+    ):
+        if names := ordered([n for n in state.withdrawn if state.status_of(n) == status]):
+            yield Finding(
+                "copies-missing", f"Other nodes don't use the replicas on {joined(names)}", cause,
+                names, next_step=_recovery_advice(state, names), subcode=subcode,
+                short_step=_short_recovery_advice(state, names), out_of_service=names,
+            )  # fmt: skip
+
+
 def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report running nodes that other nodes consider down."""
     accusers: dict[tuple[NodeId, ...], list[NodeId]] = {}
     for name, report in state.reports.items():
-        if accused := ordered(report.down - state.down):
+        if accused := ordered(report.down - state.down - state.withdrawn):
             accusers.setdefault(accused, []).append(name)
     if not accusers:
         return
@@ -235,8 +282,7 @@ def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFindi
     involved = ordered({n for accused, names in accusers.items() for n in (*accused, *names)})
     finding = Finding(
         "links-missing", "Nodes disagree about who is up", cause, involved,
-        next_step=f"if this persists, {NETWORK_STEP}, and check nodetool statusgossip",
-        short_step=NETWORK_STEP, subcode="up-down-differ",
+        next_step=f"if this persists, {LINK_CAUSES}", short_step=LINK_STEP, subcode="up-down-differ",
     )  # fmt: skip
     yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
 
@@ -251,7 +297,7 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
     if names := unresponsive_owners(state, "refused"):
         verdicts = [r.verdicts[n] for r in state.reports.values() for n in names if n in r.verdicts]
         cause = step = short_step = ""
-        if not any(verdict.pending for verdict in verdicts):
+        if any(v.advanced for v in verdicts) and not any(v.pending for v in verdicts):
             cause = "gossip continues, but the client port is closed"
             step = short_step = f"run nodetool enablebinary on {joined(names, 2)}"
             rows = [state.gossip[name] for name in names if name in state.gossip]
@@ -264,7 +310,14 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             next_step=step, short_step=short_step, subcode="client-port-closed",
         )  # fmt: skip
         yield CandidateFinding(finding)
-    if names := unresponsive_owners(state, "timeout"):
+    names = unresponsive_owners(state, "timeout")
+    if names and state.slow:
+        finding = Finding(
+            "node-silent", f"{with_verb(names, 'responds', 'respond')} slowly",
+            "no peer has marked it as down", names, alarm=False, subcode="member-slow",
+        )  # fmt: skip
+        yield CandidateFinding(finding, PAUSE_US, report_at_once=True)
+    elif names:
         finding = Finding(
             "member-away", f"Requests to {joined(names)} time out",
             "connections are accepted, but there is no response", names,
@@ -272,6 +325,13 @@ def _check_client_ports(state: ClusterState) -> Iterator[CandidateFinding]:
             short_step=f"resume or restart {joined(names, 2)}", subcode="member-hung",
         )  # fmt: skip
         yield CandidateFinding(finding, DISAGREEMENT_US, report_at_once=True)
+    failing = unresponsive_owners(state, "not-ready")
+    if names := tuple(n for n in failing if not isinstance(state.errors[n], SlowQueryError)):
+        finding = Finding(
+            "queries-refused", f"Requests through {joined(names)} fail", state.errors[names[0]].detail,
+            names, next_step=f"read the log of {names[0]}", subcode="node-error",
+        )  # fmt: skip
+        yield CandidateFinding(finding, DISAGREEMENT_US)
 
 
 def _describe_dcs_and_racks(state: ClusterState, names: Collection[NodeId]) -> str:
@@ -290,14 +350,18 @@ def _describe_dcs_and_racks(state: ClusterState, names: Collection[NodeId]) -> s
 
 def recovery_action_of(state: ClusterState, name: NodeId) -> RecoveryAction:
     """Return the action that brings back a node that its peers consider down."""
-    kind = state.failure_of(name)
-    if name in state.reports or kind in ("not-ready", "auth"):
+    kind, status = state.failure_of(name), state.status_of(name)
+    if name in state.withdrawn:
+        return ENABLE_GOSSIP if status == STOPPED else JOIN
+    if status == REMOVING:
+        return AWAIT_REMOVAL
+    if name in state.reports or name not in state.down or kind in ("not-ready", "auth"):
         return RECONNECT
     if state.replacement_of(name):
         return AWAIT_REPLACEMENT
     if kind == "refused":
         # A drained node announces its shutdown, but its process keeps running.
-        return RESTART if name in state.gossip and state.gossip[name].status == STOPPED else START
+        return RESTART if status == STOPPED else START
     return RESUME if kind == "timeout" else START_OR_RECONNECT
 
 
@@ -313,7 +377,7 @@ def _recovery_advice(
     verbs = {action: action.verb for action in steps}
     if observers:
         source = joined([*observers], 3)
-        verbs[RECONNECT] = f"restore the network connection from {source} to the storage port of"
+        verbs[RECONNECT] = f"check the connection from {source} to the storage port of"
     step = ", and ".join(f"{verbs[action]} {joined(nodes)}" for action, nodes in steps.items())
     if (newcomers := state.unlisted_peers()) and not steps.keys() <= {RECONNECT, AWAIT_REPLACEMENT}:
         return f"unless {with_verb(newcomers, 'is', 'are')} starting as a replacement, {step}"

@@ -14,17 +14,22 @@ from msgspec.structs import replace
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.cassandra.connection import (
+    CONNECT_TIMEOUT_S,
     INVALID_QUERY,
+    MINIMUM,
     UNAUTHORIZED,
     Access,
     Connection,
     QueryError,
 )
-from tui.engines.cassandra.liveness import PeerLivenessTracker
+from tui.engines.cassandra.links import LinkTracker
+from tui.engines.cassandra.liveness import CONFIRM_US, PeerLivenessTracker
 from tui.engines.cassandra.placement import TokenOwner, parse_replication_factors
 from tui.engines.cassandra.replies import (
     ALLOWED,
     DEPARTED,
+    INTERNAL_KEYSPACES,
+    KNOWN_RELEASES,
     TABLES,
     GossipRow,
     HintRow,
@@ -38,11 +43,14 @@ from tui.engines.cassandra.replies import (
     StreamRow,
     Topology,
     Verdict,
+    VersionRow,
     decode_rows,
     parse_duration_us,
     parse_names,
+    parse_release,
 )
 from tui.engines.errors import PollError, SystemWording, classify_connection_error
+from tui.engines.poller import Endpoint, SlowQueryError
 
 TERMS: Final = SystemWording("Cassandra node", "cassandra")
 MURMUR3: Final = "Murmur3Partitioner"
@@ -50,20 +58,23 @@ TOPOLOGY_US: Final = 30_000_000
 """Microseconds between two reads of the tokens, keyspaces and settings while nothing changes."""
 FOLLOW_UP_US: Final = 3_000_000
 """Microseconds after a change at which they are read again, because the tables lag behind gossip."""
-INTERNAL_KEYSPACES: Final = ("system", "system_schema", "system_traces", "system_distributed")
-"""The keyspaces on which client requests don't depend."""
+GOSSIP_WAIT_S: Final = 4.0
+"""Seconds to wait for `gossip_info` after the node has answered the other queries."""
 OPTIONAL: Final = (SettingRow, OutboundRow, HintRow, StreamRow)
 
 
 class CassandraClient:
     """A client for one Cassandra node."""
 
-    def __init__(self, address: Address, access: Access, on_change: Callable[[], None]) -> None:
-        self._address = address
+    def __init__(self, endpoint: Endpoint[NodeReport], access: Access) -> None:
+        self._address = endpoint.address
         self._access = access
-        self._on_change = on_change
+        self._on_change = endpoint.report_change
+        self._extend_timeout = endpoint.extend_timeout
         self._connection: Connection | None = None
+        self._gossip_query: asyncio.Task[tuple[GossipRow, ...]] | None = None
         self._liveness = PeerLivenessTracker()
+        self._links = LinkTracker()
         self._topology: Topology | None = None
         self._topology_due = 0
         self._membership: object = None
@@ -77,6 +88,7 @@ class CassandraClient:
             if is_new:
                 self._liveness, self._topology = PeerLivenessTracker(), None
                 await connection.open(self._access)
+                await self._check_version(connection)
             return await self._read_node(connection)
         except QueryError as error:
             reason = (
@@ -90,6 +102,12 @@ class CassandraClient:
             raise classify_connection_error(
                 self._address, error, terms, connected=connection.accepted
             ) from None
+
+    async def _check_version(self, connection: Connection) -> None:
+        (row,) = await self._read(connection, VersionRow)
+        if () < parse_release(row.release_version) < KNOWN_RELEASES[0]:
+            detail = f"{self._address} reports version {row.release_version}; {MINIMUM}"
+            raise PollError("wrong-protocol", detail)
 
     def _on_event(self, change: str, host: str, port: int) -> None:
         if change in ("UP", "DOWN"):
@@ -109,25 +127,47 @@ class CassandraClient:
             denied = error.code == UNAUTHORIZED
             if row in OPTIONAL:
                 self._unread[table] = (
-                    "permission denied" if denied else "this version doesn't have it"
+                    "permission denied" if denied else f"the node replied: {error}"
                 )
                 return ()
             if denied:
                 step = f"GRANT SELECT ON {table} TO {self._access.user}"
                 detail = f"the user lacks permission for {table} on {self._address}; run {step}"
                 raise PollError("auth", detail, retry=True) from None
-            detail = f"{self._address} has no usable table {table}; Cassandra 5.0 is required"
+            detail = f"{self._address} rejected the query of {table}: {error}"
             raise PollError("wrong-protocol", detail) from None
         self._unread.pop(table, None)
         return rows
 
+    async def _await_gossip(
+        self, query: asyncio.Task[tuple[GossipRow, ...]]
+    ) -> tuple[GossipRow, ...]:
+        """Wait for the rows of `gossip_info`. The node looks up the name of each new member first,
+        so a repeated query would only block another one of its threads.
+        """
+        if not query.done():
+            self._extend_timeout(GOSSIP_WAIT_S + CONNECT_TIMEOUT_S)
+            await asyncio.wait([query], timeout=GOSSIP_WAIT_S)
+        if not query.done():
+            raise SlowQueryError(
+                "not-ready",
+                f"{self._address} answers other queries, but not that of {TABLES[GossipRow]}. The "
+                "likely cause is a slow reverse DNS lookup; on the node, run getent hosts with the "
+                "address of each member",
+            )
+        self._gossip_query = None
+        return query.result()
+
     async def _read_node(self, connection: Connection) -> NodeReport:
-        members, outbound_rows, hint_rows, stream_rows = await asyncio.gather(
-            self._read(connection, GossipRow),
+        began_at = clock.now()
+        query = self._gossip_query or asyncio.create_task(self._read(connection, GossipRow))
+        self._gossip_query = query
+        outbound_rows, hint_rows, stream_rows = await asyncio.gather(
             self._read(connection, OutboundRow),
             self._read(connection, HintRow),
             self._read(connection, StreamRow),
         )
+        members = await self._await_gossip(query)
         name_of = _make_node_namer((row.address, row.port) for row in members)
         gossip = {name_of(row.address, row.port): _normalize_client_address(row) for row in members}
         at, membership = clock.now(), {n: (row.status, row.schema) for n, row in gossip.items()}
@@ -139,6 +179,8 @@ class CassandraClient:
         outbound = {name_of(row.address, row.port): row for row in outbound_rows}
         hints = {name_of(r.address, r.port): r for r in hint_rows if r.address and r.port}
         self._liveness.drop_unlisted_members(gossip)
+        if at - began_at > CONFIRM_US:
+            self._liveness.restart_timers(at)
         owners = {node.name for node in self._topology.owners}
         verdicts = {
             name: self._liveness.opinion_of(name, row, hints.get(name), at)
@@ -159,6 +201,8 @@ class CassandraClient:
             hints,
             streams,
             {**self._unread},
+            self._links.update(outbound, at),
+            at,
         )
 
     async def _read_topology(
@@ -200,12 +244,16 @@ class CassandraClient:
             settings.get("hinted_handoff_enabled") != "false",
             parse_duration_us(settings.get("max_hint_window", "")),
             parse_names(settings.get("hinted_handoff_disabled_datacenters", "")),
+            settings.get("auth_read_consistency_level", "LOCAL_QUORUM").upper(),
         )
 
     async def close(self) -> None:
         connection, self._connection = self._connection, None
+        query, self._gossip_query = self._gossip_query, None
         if connection is not None:
             await connection.close()
+        if query is not None:
+            await asyncio.gather(query, return_exceptions=True)
 
 
 @lru_cache(maxsize=8)

@@ -40,12 +40,16 @@ HEADER: Final = struct.Struct(">BBhBI")
 RESPONSE_BIT: Final = 0x80
 FRAME_BYTES_MAX: Final = 32 * 1_048_576
 STREAMS: Final = 2**15
-CONSISTENCY_ONE: Final = 1
+LEVELS: Final = (1, 10, 6, 4, 5)
+"""The consistency levels ONE, LOCAL_ONE, LOCAL_QUORUM, QUORUM and ALL. A guardrail can disallow any
+of them, but the level has no effect on a local table.
+"""
 EVENTS: Final = ("STATUS_CHANGE", "TOPOLOGY_CHANGE")
 CONNECT_TIMEOUT_S: Final = 3.0
 BAD_CREDENTIALS: Final = 0x0100
 UNAUTHORIZED: Final = 0x2100
 INVALID_QUERY: Final = 0x2200
+MINIMUM: Final = "masterless requires Cassandra 4.1 or later"
 
 
 class Access(NamedTuple):
@@ -94,6 +98,7 @@ class Connection:
         self._receiver: asyncio.Task[None] | None = None
         self._pending: dict[int, asyncio.Future[Any]] = {}
         self._stream = 0
+        self._levels = LEVELS
         self._failure: Exception | None = None
 
     async def open(self, access: Access) -> None:
@@ -142,8 +147,19 @@ class Connection:
         self.authenticated = True
 
     async def query(self, statement: str) -> list[str]:
-        """Run a `SELECT JSON` statement, and return its rows. Raises QueryError if it fails."""
-        result = await self._request(protocol.QueryMessage(statement, CONSISTENCY_ONE))
+        """Run a `SELECT JSON` statement, and return its rows. Raises QueryError if it fails.
+
+        The first statement also finds a consistency level that the node allows.
+        """
+        while True:
+            try:
+                result = await self._request(protocol.QueryMessage(statement, self._levels[0]))
+                break
+            except QueryError as error:
+                if error.code != INVALID_QUERY or len(self._levels) == 1:
+                    raise
+                self._levels = self._levels[1:]
+        self._levels = self._levels[:1]
         return [text for (text,) in result.parsed_rows or ()]
 
     async def _request(self, message: object) -> Any:
@@ -194,6 +210,8 @@ async def _read_message(reader: asyncio.StreamReader) -> tuple[int, Any]:
     frame is invalid.
     """
     version, flags, stream, opcode, length = HEADER.unpack(await reader.readexactly(HEADER.size))
+    if RESPONSE_BIT < version < VERSION | RESPONSE_BIT:
+        raise PollError("wrong-protocol", f"the server is Cassandra 2.1 or older; {MINIMUM}")
     if version != VERSION | RESPONSE_BIT or length > FRAME_BYTES_MAX:
         raise ValueError("not a response in the native protocol")
     body = await reader.readexactly(length)

@@ -8,7 +8,6 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from cluster.values.observed import SkippedCheck
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import to_epoch_us
@@ -31,10 +30,40 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
     for finding in (*_check_token_maps(state), *_check_schema(state)):
         yield CandidateFinding(finding, CONVERGES_US)
     findings = (
-        *_check_hint_storage(state), *_check_hint_backlog(state), *streams.check(state),
-        *_check_ownership_balance(state),
+        *_check_other_clusters(state), *_check_hint_storage(state), *_check_hint_backlog(state),
+        *streams.check(state), *_check_login_replicas(state), *_check_ownership_balance(state),
     )  # fmt: skip
     yield from map(CandidateFinding, findings)
+
+
+def _check_other_clusters(state: ClusterState) -> Iterator[Finding]:
+    """Report listed nodes of other clusters. Correcting only their seeds would merge the rings, and
+    requests would then go to replicas that don't have the data.
+    """
+    for names in state.other_clusters:
+        yield Finding(
+            "unconnected", f"{with_verb(names, 'forms', 'form')} a separate cluster",
+            f"it has no member in common with that of {joined(ordered(state.members))}", names,
+            next_step="check the listed addresses, and compare cluster_name and the seeds in "
+            "cassandra.yaml; don't only correct the seeds, because the rings would merge without "
+            "their data; to move a node, export its data, empty its data directories, and start it "
+            "with seeds that don't include itself",
+            short_cause="no member is in both", short_step="compare cluster_name and the seeds",
+            subcode="separate-cluster",
+        )  # fmt: skip
+
+
+def _check_login_replicas(state: ClusterState) -> Iterator[Finding]:
+    for group in state.groups:
+        replicas = sum(factor for _, factor in group.factors)
+        if group.is_auth and state.levels(group)[0].needed == replicas < min(3, len(state.owners)):
+            yield Finding(
+                "no-failure-margin", "Logins fail if one node stops",
+                f"system_auth has {counted(replicas, 'replica')}", alarm=False, rings=group.names,
+                next_step="raise its replication factor by one at a time, and run nodetool repair "
+                "--full system_auth on every node after each step",
+                short_step="raise the replication factor of system_auth", subcode="login-replicas",
+            )  # fmt: skip
 
 
 def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
@@ -47,9 +76,15 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
             "owners-disagree", "Requests can reach the wrong replicas",
             f"{with_verb(others, 'has', 'have')} other tokens for {joined(disputed)} than the other nodes",
             tuple(others), subcode="token-maps-differ", link="ring",
-            next_step=f"check that all nodes belong to one cluster, and restart {joined(others)}",
-            short_step=f"restart {joined(others, 3)}",
+            next_step=f"compare nodetool ring on the nodes; if the difference persists, {_restart_advice(state, others)}",
+            short_step="compare nodetool ring on the nodes",
         )  # fmt: skip
+
+
+def _restart_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
+    step = f"run nodetool drain on {joined(names)}, and restart "
+    step += "it" if len(names) == 1 else "them, one node at a time"
+    return f"wait until all nodes are up, and then {step}" if any(state.views) else step
 
 
 def _check_schema(state: ClusterState) -> Iterator[Finding]:
@@ -62,13 +97,12 @@ def _check_schema(state: ClusterState) -> Iterator[Finding]:
     groups = sorted(versions.items(), key=lambda entry: -len(entry[1]))
     others = ordered([name for _, names in groups[1:] for name in names])
     cause = ", ".join(f"{with_verb(n, 'has', 'have')} schema {v[:8]}" for v, n in groups[:3])
-    if any(report.down - state.down for report in state.reports.values()):
-        short_step = "reconnect the nodes"
-        step = f"{short_step}, which then exchange their schemas"
+    if any(state.views):
+        short_step = "first bring all nodes up"
+        step = f"{short_step}; nodes that see each other exchange their schemas"
     else:
         short_step = f"drain and restart {others[0]}"
-        step = f"if this persists, run nodetool drain on {joined(others)}, and restart "
-        step += "it" if len(others) == 1 else "them, one node at a time"
+        step = f"if this persists, {_restart_advice(state, others)}"
     yield Finding(
         "views-differ", "Queries on changed tables can fail", cause, others, next_step=step,
         short_cause="the nodes disagree about the schema", subcode="schema-differs",
@@ -190,23 +224,3 @@ def _rebalance_advice(nodes: Sequence[TokenOwner], dc: str, replication_factor: 
     if dc != ANY_DC and replication_factor > 1 and racks[smallest] < max(racks.values()):
         return f"add nodes to rack {smallest}, until all racks have the same number of nodes"
     return f"add nodes with allocate_tokens_for_local_replication_factor: {replication_factor}"
-
-
-def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
-    unread: dict[str, dict[NodeId, set[str]]] = {}
-    """The tables that each node couldn't read, by the reason."""
-    for name, report in state.reports.items():
-        for table, reason in report.unread.items():
-            unread.setdefault(reason, {}).setdefault(name, set()).add(table)
-    for reason, by_node in sorted(unread.items()):
-        tables = sorted({NodeId(table) for tables in by_node.values() for table in tables})
-        names = () if by_node.keys() == state.reports.keys() else tuple(by_node)
-        short_names = [NodeId(table.partition(".")[2]) for table in tables]
-        text = tables[0] if len(tables) == 1 else f"{joined(short_names)} in system_views"
-        yield SkippedCheck(text, reason, names)
-    if state.owners and not any(node.tokens for node in state.owners.values()):
-        partitioner = next(iter(state.reports.values())).topology.partitioner
-        yield SkippedCheck("the token ranges", f"{partitioner} is not supported")
-    if unknown := [NodeId(name) for name, factors in state.keyspaces if factors is None]:
-        keyspaces = f"{'keyspace' if len(unknown) == 1 else 'keyspaces'} {', '.join(unknown[:5])}"
-        yield SkippedCheck(keyspaces, "the replication strategy is not supported")

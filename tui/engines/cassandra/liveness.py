@@ -12,14 +12,21 @@ advancing. Heartbeats arrive irregularly, so the time limit is short only if oth
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from math import log2
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from cluster.values.members import Address, NodeId
-from tui.engines.cassandra.replies import STOPPED, GossipRow, HintRow, NodeReport, Verdict
+from tui.engines.cassandra.replies import (
+    MARKED_DOWN,
+    STOPPED,
+    GossipRow,
+    HintRow,
+    NodeReport,
+    Verdict,
+)
 from tui.engines.errors import PollError
 
 CONFIRM_US: Final = 3_000_000
@@ -30,6 +37,10 @@ SUSPECTED_US: Final = 60_000_000
 """Microseconds without a heartbeat after which a node's own verdict is no longer awaited."""
 GAP_MAX_S: Final = 20.0
 """Upper limit of the normal gap between heartbeats. The failure detector reacts after this time."""
+PAUSE_US: Final = 18_000_000
+"""Microseconds for which a node that stops responding is only slow, as in a garbage collection. The
+failure detector tolerates about the same.
+"""
 CRASH_KINDS: Final = ("refused", "closed", "timeout")
 """The kinds of `PollError` that suggest a crashed or paused process."""
 
@@ -66,13 +77,17 @@ class PeerLivenessTracker:
         self._events = {a: verdict for a, verdict in self._events.items() if a in addresses}
         self._heartbeats = {n: beat for n, beat in self._heartbeats.items() if n in gossip}
 
+    def restart_timers(self, at: int) -> None:
+        """Discount the time for which the node itself was paused, and received no heartbeats."""
+        self._heartbeats = {n: beat._replace(at=at) for n, beat in self._heartbeats.items()}
+
     def opinion_of(self, name: NodeId, row: GossipRow, hints: HintRow | None, at: int) -> Verdict:
         """Return the node's verdict about a peer. Without a verdict, the peer is assumed to be up."""
         value, beat = (row.generation, row.heartbeat), self._heartbeats.get(name)
         if beat is None or beat.value != value:
             beat = self._heartbeats[name] = _Heartbeat(value, at, advanced=beat is not None)
         event = self._events.get(row.client_address)
-        if row.status == STOPPED:
+        if row.status in MARKED_DOWN:
             verdict = Verdict(False, since=event.since if event and not event.up else 0)
         elif hints is not None and hints.status in ("UP", "DOWN"):
             up = hints.status == "UP"
@@ -93,9 +108,17 @@ class LivenessEstimator:
         """The time at which each member stopped responding in a way that suggests a crash."""
 
     def update(
-        self, reports: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError], at: int
+        self,
+        reports: Mapping[NodeId, NodeReport],
+        errors: Mapping[NodeId, PollError],
+        slow: Collection[NodeId],
+        at: int,
     ) -> dict[NodeId, NodeReport]:
-        """Record the results of one poll, and return the reports with estimated verdicts."""
+        """Record the results of one poll, and return the reports with estimated verdicts.
+
+        There is no estimate about a `slow` node, or for a node whose gossip is disabled. Such a node
+        receives no heartbeats, and keeps its last verdicts.
+        """
         self._crashed_at = {
             name: self._crashed_at.get(name, at)
             for name, error in errors.items()
@@ -106,9 +129,10 @@ class LivenessEstimator:
             gap_s = max_heartbeat_gap_s(
                 len(report.verdicts), len(self._crashed_at.keys() & report.verdicts)
             )
+            gossips = report.status != STOPPED
             verdicts = {
                 name: self._verify_up_verdict(report, name, reports.get(name), gap_s)
-                if verdict.up and name != report.name
+                if verdict.up and name != observer and name not in slow and gossips
                 else verdict
                 for name, verdict in report.verdicts.items()
             }

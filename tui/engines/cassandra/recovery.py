@@ -81,7 +81,7 @@ class Recovery:
             new = state.replacement_of(name)
             rows = [row for _, peers, row in state.streams() if new in peers and not row.failed]
             yield RecoveryStage(
-                name, action.stage, "running", f"{new} takes over the tokens of {name}.",
+                name, action.stage, "running", f"{'A new node' if new == name else new} takes over the tokens of {name}.",
                 sum(row.done for row in rows), sum(row.total for row in rows), "bytes",
             )  # fmt: skip
         for name, (node, _, is_done) in sorted(self._repairs.items()):

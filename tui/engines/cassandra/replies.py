@@ -5,11 +5,12 @@ Every table is local to the node that receives the statement, so no statement in
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Final, NamedTuple, TypeVar
 
-from msgspec import Struct
+from msgspec import DecodeError, Struct
 from msgspec.json import decode
 
 from cluster.values.members import Address, NodeId
@@ -24,7 +25,28 @@ BOOTSTRAP: Final = "Bootstrap"
 DECOMMISSION: Final = "Unbootstrap"
 REPAIR: Final = "Repair"
 STOPPED: Final = "shutdown"
-"""The gossip status of a node that announced its own shutdown."""
+"""The gossip status of a node that announced its own shutdown, or whose gossip is disabled."""
+HIBERNATING: Final = "hibernate"
+"""The gossip status of a node that replaces a lost node at the same address, or that was started
+with `-Dcassandra.join_ring=false`.
+"""
+REMOVING: Final = "removing"
+MARKED_DOWN: Final = (STOPPED, HIBERNATING, REMOVING)
+"""The gossip statuses for which peers consider a member down, even if its heartbeat advances."""
+RING_CHANGES: Final = {
+    "BOOT": "join", "BOOT_REPLACE": "join", HIBERNATING: "replacement", LEAVING: "decommission",
+    "MOVING": "move", REMOVING: "removal",
+}  # fmt: skip
+"""The operation in progress that each gossip status announces."""
+KNOWN_STATUSES: Final = ("NORMAL", STOPPED, *DEPARTED, *RING_CHANGES)
+KNOWN_RELEASES: Final = ((4, 1), (5, 0))
+"""The releases whose tables the adapter knows. Earlier releases have no `gossip_info`."""
+INTERNAL_KEYSPACES: Final = ("system", "system_schema", "system_traces", "system_distributed")
+"""The keyspaces on which client requests don't depend."""
+
+
+class VersionRow(Struct, frozen=True):
+    release_version: str
 
 
 class LocalRow(Struct, frozen=True):
@@ -91,6 +113,10 @@ class OutboundRow(Struct, frozen=True):
     sent_bytes: int
     pending_bytes: int
     active_connections: int
+    """A node has up to three connections to a peer: for urgent, small and large messages."""
+    expired_count: int = 0
+    connection_attempts: int = 0
+    successful_connection_attempts: int = 0
 
 
 class HintRow(Struct, frozen=True):
@@ -137,6 +163,7 @@ class StreamRow(Struct, frozen=True):
 
 
 TABLES: Final[dict[type, str]] = {
+    VersionRow: "system.local",
     LocalRow: "system.local",
     PeerRow: "system.peers_v2",
     KeyspaceRow: "system_schema.keyspaces",
@@ -147,9 +174,10 @@ TABLES: Final[dict[type, str]] = {
     StreamRow: "system_views.streaming",
 }
 _CONDITIONS: Final[dict[type[Struct], str]] = {
+    VersionRow: " WHERE key = 'local'",
     LocalRow: " WHERE key = 'local'",
-    SettingRow: " WHERE name IN "
-    "('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', 'max_hint_window')",
+    SettingRow: " WHERE name IN ('hinted_handoff_enabled', 'hinted_handoff_disabled_datacenters', "
+    "'max_hint_window', 'auth_read_consistency_level')",
 }
 
 
@@ -182,8 +210,17 @@ def parse_duration_us(text: str) -> int:
 
 
 def parse_names(text: str) -> tuple[str, ...]:
-    """Return the sorted names in a setting such as "[dc1, dc2]"."""
-    return tuple(sorted(name for name in text.strip("[]").split(", ") if name))
+    """Return the sorted names in a setting such as "[dc1, dc2]". Cassandra 6.0 writes JSON."""
+    try:
+        return tuple(sorted(decode(text, type=list[str])))
+    except DecodeError:
+        return tuple(sorted(name for name in text.strip("[]").split(", ") if name))
+
+
+def parse_release(version: str) -> tuple[int, ...]:
+    """Return the major and minor number of a version such as "6.0-alpha2", or () if it has none."""
+    match = re.match(r"(\d+)\.(\d+)", version)
+    return (int(match[1]), int(match[2])) if match else ()
 
 
 class Verdict(NamedTuple):
@@ -220,6 +257,8 @@ class Topology(Struct, frozen=True):
     hint_window_us: int
     unhinted_dcs: tuple[str, ...]
     """The data centres for which `nodetool disablehintsfordc` has turned hints off."""
+    login_level: str
+    """The consistency level at which the node reads roles and permissions."""
 
 
 class NodeReport(Struct, frozen=True):
@@ -236,10 +275,20 @@ class NodeReport(Struct, frozen=True):
     """The node's current and recent streams, each with its peers."""
     unread: dict[str, str]
     """The reason for each table that couldn't be read."""
+    links: dict[NodeId, bool]
+    """The peers for which messages are waiting: True if the link is broken, and False if that isn't
+    known yet.
+    """
+    at: int
 
     @property
     def name(self) -> NodeId:
         return self.topology.name
+
+    @property
+    def status(self) -> str:
+        """The gossip status that the node announces."""
+        return self.gossip[self.name].status if self.name in self.gossip else ""
 
     @property
     def down(self) -> frozenset[NodeId]:

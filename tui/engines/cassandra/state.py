@@ -10,14 +10,31 @@ from msgspec.structs import replace
 
 from cluster.values.members import NodeId, natural_order
 from cluster.values.observed import RingLayout
-from tui.engines.cassandra.placement import Factors, place
-from tui.engines.cassandra.replies import JOINING, GossipRow, NodeReport, StreamRow
+from tui.engines.cassandra.placement import ANY_DC, Factors, place
+from tui.engines.cassandra.replies import (
+    HIBERNATING,
+    INTERNAL_KEYSPACES,
+    JOINING,
+    STOPPED,
+    GossipRow,
+    NodeReport,
+    StreamRow,
+)
+from tui.engines.checks import quorum_size
 from tui.engines.errors import PollError
 from tui.view.format import joined
 
 AUTH_KEYSPACE: Final = "system_auth"
 REMINDER_US: Final = 3_600_000_000
 """Microseconds for which a past event is reported if its remedy might leave no trace."""
+
+
+class Level(NamedTuple):
+    """A consistency level, and the number of replicas that it needs in a data centre or `ANY_DC`."""
+
+    name: str
+    dc: str
+    needed: int
 
 
 class KeyspaceGroup(NamedTuple):
@@ -46,10 +63,19 @@ class ClusterState:
     """The state of the cluster at the time of one poll. `reports` must not be empty."""
 
     def __init__(
-        self, reports: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError], at: int
+        self,
+        reports: Mapping[NodeId, NodeReport],
+        errors: Mapping[NodeId, PollError],
+        slow: Collection[NodeId],
+        at: int,
     ) -> None:
-        self.reports = {name: reports[name] for name in ordered(reports)}
+        own, *others = _separate_clusters(reports)
+        self.other_clusters = [ordered(cluster) for cluster in others]
+        """The members of each other cluster to which a listed address belongs."""
+        reports = self.reports = {name: reports[name] for name in ordered(own & reports.keys())}
         self.errors = errors
+        self.slow = slow
+        """The nodes that stopped responding so recently that they might only be paused."""
         self.at = at
         layouts = Counter((r.topology.owners, r.topology.keyspaces) for r in self.reports.values())
         owners, self.keyspaces = layouts.most_common(1)[0][0]
@@ -57,7 +83,7 @@ class ClusterState:
         """The nodes that own tokens, according to most nodes."""
         by_factors: dict[tuple[Factors, bool], list[str]] = {}
         for name, factors in self.keyspaces:
-            if factors and any(node.tokens for node in owners):
+            if factors and name not in INTERNAL_KEYSPACES and any(node.tokens for node in owners):
                 by_factors.setdefault((factors, name == AUTH_KEYSPACE), []).append(name)
         groups = [KeyspaceGroup((*n,), f, place(owners, f)) for (f, _), n in by_factors.items()]
         self.groups = sorted(groups, key=lambda group: group.is_auth)
@@ -80,6 +106,46 @@ class ClusterState:
         for name, report in self.reports.items() if replaced else ():
             verdicts = {n: verdict for n, verdict in report.verdicts.items() if n not in replaced}
             self.reports[name] = replace(report, verdicts=verdicts)
+        accepting = {*reports, *(n for n, e in errors.items() if e.kind in ("not-ready", "auth"))}
+        self.withdrawn = frozenset(
+            name for name in accepting if self.status_of(name) in (STOPPED, HIBERNATING)
+        )
+        """The running nodes that accept clients, but have told their peers to consider them down."""
+        links = [
+            (name, peer, is_broken)
+            for name, report in reports.items()
+            for peer, is_broken in report.links.items()
+            if peer in self.owners and peer not in self.down and peer not in report.down
+        ]
+        self.broken_links = sorted({ordered((a, b)) for a, b, is_broken in links if is_broken})
+        """The pairs of nodes that can't exchange messages, although they consider each other up."""
+        self.has_pending_estimate = not all(is_broken for *_, is_broken in links) or any(
+            verdict.pending for report in reports.values() for verdict in report.verdicts.values()
+        )
+        self.views: dict[frozenset[NodeId], list[NodeId]] = {}
+        """The coordinators, by the members that they can't use."""
+        for name, report in reports.items():
+            cut = {n for link in self.broken_links if name in link for n in link if n != name}
+            self.views.setdefault(report.down | self.down | cut, []).append(name)
+
+    def status_of(self, name: NodeId) -> str:
+        """Return the gossip status of a member, or an empty string."""
+        if name in self.reports:
+            return self.reports[name].status
+        return self.gossip[name].status if name in self.gossip else ""
+
+    def levels(self, group: KeyspaceGroup) -> list[Level]:
+        """Return the consistency levels that are checked for some keyspaces."""
+        total = sum(factor for _, factor in group.factors)
+        local = group.factors if len(group.factors) > 1 else ()
+        logins = {r.topology.login_level for r in self.reports.values() if group.is_auth}
+        if "ALL" in logins:
+            return [Level("ALL", ANY_DC, total)]
+        if logins and logins <= {"ONE", "LOCAL_ONE"}:
+            local = local if "LOCAL_ONE" in logins else ()
+            return [Level("ONE", ANY_DC, 1), *(Level("LOCAL_ONE", dc, 1) for dc, _ in local)]
+        quorums = (Level("LOCAL_QUORUM", dc, quorum_size(factor)) for dc, factor in local)
+        return [Level("QUORUM", ANY_DC, quorum_size(total)), *quorums]
 
     def failure_of(self, name: NodeId) -> str:
         """Return the kind of error with which polling a member fails, or an empty string."""
@@ -95,10 +161,6 @@ class ClusterState:
             if row.active_connections and not (name in self.gossip and self.gossip[name].status)
         }
         return ordered(connected - self.members)
-
-    @property
-    def has_pending_estimate(self) -> bool:
-        return any(v.pending for report in self.reports.values() for v in report.verdicts.values())
 
     def is_down_state_estimated(self, names: Collection[NodeId]) -> bool:
         """Return whether the down state of at least one of the given members is only an estimate.
@@ -127,6 +189,8 @@ class ClusterState:
 
     def replacement_of(self, name: NodeId) -> NodeId | None:
         """Return the new node that takes over the tokens of a member, if there is one."""
+        if self.status_of(name) == HIBERNATING and name not in self.withdrawn:
+            return name
         old = self.gossip.get(name)
         wanted = (f"{old.address}:{old.port}", f"[{old.address}]:{old.port}") if old else ()
         for candidate in ordered(self.joining):
@@ -145,6 +209,18 @@ class ClusterState:
             ):
                 return candidate
         return None
+
+
+def _separate_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeId]]:
+    """Return the members of each cluster, largest first. Nodes that list a common member belong to
+    the same cluster.
+    """
+    clusters: list[set[NodeId]] = []
+    for name in ordered(reports):
+        members = {*reports[name].verdicts}
+        joined_up = members.union(*(c for c in clusters if not c.isdisjoint(members)))
+        clusters = [*(c for c in clusters if c.isdisjoint(members)), joined_up]
+    return sorted(clusters, key=len, reverse=True)
 
 
 def _version(row: GossipRow) -> tuple[int, int]:

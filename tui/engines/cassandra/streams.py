@@ -37,7 +37,7 @@ def _idle_us(state: ClusterState, row: StreamRow) -> int:
     return state.at - to_epoch_us(row.last_updated_at)
 
 
-def _operation(row: StreamRow) -> str:
+def operation_name(row: StreamRow) -> str:
     """Return the name of a stream's operation, as an operator knows it."""
     return "decommission" if row.operation == DECOMMISSION else (row.operation or "data").lower()
 
@@ -45,8 +45,8 @@ def _operation(row: StreamRow) -> str:
 def _rejoin_advice(name: NodeId) -> str:
     """Return instructions for repeating a join.
 
-    Cassandra 5.0 disables `nodetool bootstrap resume`, and a partly joined node exits if it is
-    restarted without this option.
+    The option works in Cassandra 4.1 too. Cassandra 5.0 disables `nodetool bootstrap resume`, and a
+    partly joined node exits if it is restarted without the option.
     """
     return f"restart {name} with -Dcassandra.reset_bootstrap_progress=true"
 
@@ -110,13 +110,13 @@ def _check_stalled_streams(state: ClusterState) -> Iterator[Finding]:
         if row.operation == BOOTSTRAP and peers and name not in state.joining:
             last_resort = _rejoin_advice(peers[0])
         else:
-            last_resort = f"restart {name}, and repeat the {_operation(row)}"
+            last_resort = f"restart {name}, and repeat the {operation_name(row)}"
         progress = f"been at {size(row.done)} of {size(row.total)}" if row.total else "sent no data"
-        first = "restore the connection between the nodes"
+        first = "check the logs, and the storage port between the nodes"
         yield Finding(
-            "move-stuck", f"The {_operation(row)} stream of {joined(nodes)} is stuck",
+            "move-stuck", f"The {operation_name(row)} stream of {joined(nodes)} is stuck",
             f"it has {progress} for {duration(_idle_us(state, row))}", nodes,
-            next_step=f"{first}, or {last_resort}", short_step=first, subcode="stream-stuck",
+            next_step=f"{first}; as a last resort, {last_resort}", short_step=first, subcode="stream-stuck",
         )  # fmt: skip
 
 

@@ -153,7 +153,7 @@ class Drill:
             await self.record("two-down", 1, 2)
             self.take_screenshot(watcher)
             await self._compare_unavailable(watcher, {host(3), host(4)})
-            assert finding.next_step == f"resume or restart {host(3)}, and start {host(4)}"
+            assert finding.first_step == f"resume or restart {host(3)}, and start {host(4)}"
             servers.processes[3].send_signal(signal.SIGCONT)
             servers.start(4)
             await asyncio.to_thread(servers.wait_for_clients, 4)
@@ -181,7 +181,7 @@ class Drill:
             self.servers.relay.isolated.add(host(2))
             await _expect(watcher, "up-down-differ", 1, 2, 3, 4)
             finding = await _expect(watcher, "no-quorum", 1, 3, 4)
-            assert finding.next_step.startswith("restore the network connection")
+            assert finding.next_step.startswith("check the connection")
             # A schema change waits for all nodes that the coordinator considers up.
             await watcher.until("down", lambda: _marks_down(watcher, 2, 1, 3, 4), WITHIN_S)
             await execute(self.servers, 1, "CREATE TABLE shop.carts (id int PRIMARY KEY)")

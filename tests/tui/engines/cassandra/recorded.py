@@ -68,7 +68,11 @@ class Recorded:
         """The rows of each table of each running node. The key "beating" lists the members whose
         heartbeats advance.
         """
-        self.paused: set[str] = set()
+        self.unanswered: set[str] = set()
+        """The tables whose queries get no response."""
+        self.disallowed_levels: set[int] = set()
+        self.listed: list[str] = []
+        """The nodes whose addresses are listed in addition to that of the first node."""
         self.errors: dict[str, tuple[int, str]] = {}
         """The error code and message for a table, or for "login"."""
         self.requests: list[tuple[int, bytes]] = []
@@ -127,7 +131,7 @@ class Recorded:
                 _, _, stream, opcode, length = HEADER.unpack(await reader.readexactly(HEADER.size))
                 body = await reader.readexactly(length)
                 self.requests.append((opcode, body))
-                if node not in self.paused:
+                if not any(table.encode() in body for table in self.unanswered):
                     writer.write(_frame(stream, *self._respond(node, opcode, body)))
         del self._clients[writer]
         writer.transport.abort()
@@ -143,6 +147,9 @@ class Recorded:
         error = self.errors.get(table)
         if table == "login" and not body.endswith(f"\0{PASSWORD}".encode()):
             error = 0x0100, "Provided username monitor and/or password are incorrect"
+        level = int.from_bytes(body[4 + int.from_bytes(body[:4]) :][:2])
+        if opcode == QUERY and level in self.disallowed_levels:
+            error = 0x2200, "Guardrail read_consistency_levels violated"
         if error:
             return ERROR, error[0].to_bytes(4) + _string(error[1])
         if table == "login":
@@ -172,7 +179,8 @@ class Recorded:
         """Poll once per second of virtual time, and return the last state."""
         await self._update_servers()
         if self._adapter is None:
-            rest = f"monitor@127.0.0.1:{self.port(min(self.nodes))}{self.options}"
+            listed = ",".join(f"127.0.0.1:{self.port(n)}" for n in (min(self.nodes), *self.listed))
+            rest = f"monitor@{listed}{self.options}"
             self._adapter = open_engine("cassandras" if self.tls else "cassandra", rest, None)
         for _ in range(seconds):
             self.at += 1_000_000

@@ -12,8 +12,15 @@ from typing import Any
 
 from tests.tui.engines.cassandra.recorded import GOSSIP, Recorded, read_case
 from tests.tui.engines.scenario import Session, scenario
+from tui.engines.cassandra import client
+from tui.engines.cassandra.connection import Connection
 
 N1, N2, N3, N4, N5, N6, N7, N8 = (f"127.0.0.1{number}" for number in range(1, 9))
+LOCAL, SETTINGS, OUTBOUND = (
+    "system.local",
+    "system_views.settings",
+    "system_views.internode_outbound",
+)
 HINTS, STREAMS = "system_views.pending_hints", "system_views.streaming"
 
 
@@ -233,7 +240,7 @@ async def minimal_permissions(session: Session) -> None:
 @scenario(
     optional=(HINTS, 0x2100, "User monitor has no SELECT permission"),
     required=(GOSSIP, 0x2100, "User monitor has no SELECT permission"),
-    old_version=(GOSSIP, 0x2200, "table gossip_info does not exist"),
+    missing_table=(GOSSIP, 0x2200, "table gossip_info does not exist"),
     no_auth_quorum=(
         "login",
         0x0100,
@@ -248,3 +255,118 @@ async def rejected(session: Session, table: str, code: int, message: str) -> Non
     await cluster.look(2)
     cluster.errors.clear()
     await cluster.look(2)
+
+
+def announce(cluster: Recorded, name: str, status: str) -> None:
+    for row in rows(cluster, GOSSIP, address=name):
+        row["status_with_port"] = status
+
+
+@scenario(alone=((),), with_a_crash=((N3,),))
+async def gossip_disabled(session: Session, crashed: tuple[str, ...]) -> None:
+    cluster = start(session, "healthy")
+    announce(cluster, N4, "shutdown,true")
+    isolate(cluster, N4)
+    for name in crashed:
+        crash(cluster, name)
+    await cluster.look(12)
+
+
+@scenario(alone=((),), with_a_crash=((N3,),))
+async def replacement_at_the_same_address(session: Session, crashed: tuple[str, ...]) -> None:
+    cluster = start(session, "healthy")
+    announce(cluster, N4, "hibernate,true")
+    del cluster.nodes[N4]
+    for name in crashed:
+        crash(cluster, name)
+    await cluster.look(5)
+    cluster.load("healthy")
+    await cluster.look(2)
+
+
+@scenario(hibernate=("hibernate,true",), moving=("MOVING,5",), unknown=("dormant,true",))
+async def status_of_a_running_node(session: Session, status: str) -> None:
+    cluster = start(session, "healthy")
+    announce(cluster, N4, status)
+    await cluster.look(2)
+
+
+@scenario(
+    blocked=("connection_attempts", ()),
+    expiring=("expired_count", ()),
+    busy=("sent_count", ()),
+    with_a_crash=("connection_attempts", (N3,)),
+)
+async def waiting_messages(session: Session, counter: str, crashed: tuple[str, ...]) -> None:
+    """Node 1 has messages for node 4 in its queue, and one counter rises. Then the queue empties."""
+    cluster = start(session, "healthy")
+    link = next(row for row in cluster.nodes[N1][OUTBOUND] if row["address"] == N4)
+    link |= {"pending_bytes": 348, "active_connections": 2, "expired_count": 0}
+    link |= {"connection_attempts": 9, "successful_connection_attempts": 2}
+    for name in crashed:
+        crash(cluster, name)
+    for _ in range(2):
+        await cluster.look(3)
+        link[counter] += 1
+    link["pending_bytes"] = 0
+    await cluster.look(2)
+
+
+@scenario()
+async def pause(session: Session) -> None:
+    """Node 4 doesn't respond for 12 seconds, and then for 12 more."""
+    cluster = start(session, "healthy")
+    await cluster.look(3)
+    query = Connection.query
+
+    async def time_out(connection: Connection, statement: str) -> list[str]:
+        if connection.address.endswith(f":{cluster.port(N4)}"):
+            raise TimeoutError
+        return await query(connection, statement)
+
+    session.patch.setattr(Connection, "query", time_out)
+    cluster.stop_heartbeat(N4, *cluster.nodes)
+    await cluster.look(12)
+    await cluster.look(12)
+
+
+@scenario()
+async def separate_cluster(session: Session) -> None:
+    """Node 4 lists only itself as a seed."""
+    cluster = start(session, "healthy")
+    for name, tables in cluster.nodes.items():
+        for table, column in (
+            (GOSSIP, "address"),
+            (OUTBOUND, "address"),
+            ("system.peers_v2", "peer"),
+        ):
+            tables[table] = [row for row in tables[table] if (row[column] == N4) == (name == N4)]
+    cluster.listed.append(N4)
+    await cluster.look(5)
+
+
+@scenario(quorum=("LOCAL_QUORUM", "1"), pair=("LOCAL_QUORUM", "2"), pair_at_one=("LOCAL_ONE", "2"))
+async def login_replicas(session: Session, level: str, factor: str) -> None:
+    cluster = start(session, "healthy")
+    for row in rows(cluster, "system_schema.keyspaces", keyspace_name="system_auth"):
+        row["replication"] = {"class": "SimpleStrategy", "replication_factor": factor}
+    for tables in cluster.nodes.values():
+        tables[SETTINGS].append({"name": "auth_read_consistency_level", "value": level})
+    await cluster.look()
+
+
+@scenario(**{version: (version,) for version in ("4.0.19", "4.1.10", "6.0-alpha2")})
+async def version(session: Session, version: str) -> None:
+    cluster = start(session, "healthy")
+    for row in rows(cluster, LOCAL):
+        row["release_version"] = version
+    await cluster.look()
+
+
+@scenario()
+async def slow_reverse_dns(session: Session) -> None:
+    cluster = start(session, "healthy")
+    session.patch.setattr(client, "GOSSIP_WAIT_S", 0.01)
+    cluster.unanswered.add(GOSSIP)
+    await cluster.look(3)
+    assert sum(GOSSIP.encode() in body for _, body in cluster.requests) == 1

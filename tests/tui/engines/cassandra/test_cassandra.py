@@ -18,7 +18,7 @@ from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER,
 from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
 from tests.tui.engines.scenario import Observation
 from tui.engines.cassandra.adapter import HINT_DELAY_US
-from tui.engines.cassandra.replies import ALLOWED
+from tui.engines.cassandra.replies import ALLOWED, parse_names
 from tui.sources.polled import read_cluster
 from tui.status.health.incidents import found_silent
 from tui.status.health.restarts import unlisted_hints_blocker
@@ -230,11 +230,130 @@ async def test_diagnoses(name: str, variant: str, diagnoses: list[str], fine: bo
     assert all(0 < len(f.short_step) <= 60 for f in seen.view.troubles if f.alarm)
 
 
+def requirements(seen: Observation, kind: str) -> list[tuple[tuple[str, ...], int]]:
+    assert seen.poll.evidence is not None
+    return [(r.nodes, r.needed) for r in seen.poll.evidence.requirements if r.kind == kind]
+
+
+async def test_evidence_has_each_level_with_its_usable_nodes() -> None:
+    killed = await scenarios.recorded.last("killed")
+    assert killed.poll.evidence is not None
+    assert killed.poll.evidence.members == (N1, N2, N3, N4)
+    assert requirements(killed, "data") == [((N1, N2, N3), 2)]
+    assert requirements(killed, "system-data") == [((N1, N2, N3), 3)]
+    assert not requirements(killed, "operation")
+    assert ((N5,), 2) in requirements(await scenarios.recorded.last("two-dcs"), "data")
+
+
+async def test_changes_of_the_ring_are_operations_in_progress() -> None:
+    ((nodes, needed),) = requirements(await scenarios.recorded.last("joining"), "operation")
+    assert N8 in nodes
+    assert needed == len(nodes) > 1
+    moving = await scenarios.status_of_a_running_node.last("moving")
+    assert requirements(moving, "operation") == [((N1, N2, N3, N4), 4)]
+
+
+@pytest.mark.parametrize(
+    ("variant", "needed", "is_weak"),
+    [("quorum", 1, True), ("pair", 2, True), ("pair_at_one", 1, False)],
+)
+async def test_logins_use_the_configured_level(variant: str, needed: int, is_weak: bool) -> None:
+    seen = await scenarios.login_replicas.last(variant)
+    assert requirements(seen, "system-data") == [((N1, N2, N3, N4), needed)]
+    assert ("no-failure-margin/login-replicas" in seen.diagnoses) == is_weak
+    assert seen.status.fine
+
+
+async def test_disabled_gossip_is_neither_an_outage_nor_a_split() -> None:
+    seen = await scenarios.gossip_disabled.last("alone")
+    seen.expect("copies-missing/gossip-disabled", N4, "enablegossip")
+    assert len(seen.diagnoses) == 1
+    assert requirements(seen, "data") == [((N1, N2, N3), 2)]
+    assert not seen.poll.skipped_checks
+    worse = await scenarios.gossip_disabled.last("with_a_crash")
+    worse.expect("queries-refused/no-quorum", f"{N3} {N4}", "enablegossip", must_start=N3)
+
+
+async def test_node_that_is_replaced_at_its_address_is_down_and_then_needs_a_repair() -> None:
+    during, after = await scenarios.replacement_at_the_same_address.run("alone")
+    during.expect("copies-missing/dead-owner", N4, "wait for the replacement")
+    assert requirements(during, "operation")
+    after.expect("recovery-progress/repair-due", N4)
+    worse, _ = await scenarios.replacement_at_the_same_address.run("with_a_crash")
+    worse.expect("queries-refused/no-quorum", f"{N3} {N4}", must_start=N3)
+    serving = await scenarios.status_of_a_running_node.last("hibernate")
+    serving.expect("copies-missing/ring-not-joined", N4, "nodetool join")
+
+
+@pytest.mark.parametrize("variant", ["blocked", "expiring"])
+async def test_broken_link_is_reported_although_gossip_goes_around_it(variant: str) -> None:
+    doubtful, broken, repaired = await scenarios.waiting_messages.run(variant)
+    assert not doubtful.diagnoses
+    broken.expect("links-missing/link-broken", f"{N1} {N4}")
+    assert not repaired.diagnoses
+
+
+async def test_broken_link_counts_against_the_quorum_of_its_ends() -> None:
+    _, seen, _ = await scenarios.waiting_messages.run("with_a_crash")
+    assert {
+        f.nodes for f in seen.view.troubles if "shop" in f.rings[:1] and f.subcode == "no-quorum"
+    } == {(N1, N3), (N3, N4)}
+
+
+async def test_queue_of_a_busy_link_is_not_reported() -> None:
+    assert not any(seen.diagnoses for seen in await scenarios.waiting_messages.run("busy"))
+
+
+async def test_pause_is_an_alarm_only_when_the_failure_detector_would_react() -> None:
+    _, short, long = await scenarios.pause.run()
+    short.expect("node-silent/member-slow", N4)
+    long.expect("copies-missing/dead-owner", N4, "resume")
+
+
+async def test_node_of_another_cluster_has_not_left() -> None:
+    seen = await scenarios.separate_cluster.last()
+    seen.expect("unconnected/separate-cluster", N4, "seeds")
+    states = {o.state for row in seen.poll.rows.values() for o in row.opinions.values()}
+    assert states == {MemberState.ALIVE}
+    assert "owners-disagree/token-maps-differ" not in seen.diagnoses
+
+
+async def test_versions_are_supported_unverified_or_rejected() -> None:
+    old, known, new = [await scenarios.version.last(v) for v in scenarios.version.variants]
+    assert old.failure is not None
+    assert "4.1" in old.failure.detail
+    assert (known.failure, known.poll.skipped_checks) == (None, ())
+    assert new.poll.skipped_checks
+    assert new.poll.evidence is not None
+    assert not new.poll.evidence.members
+
+
+async def test_level_that_a_guardrail_allows_is_used(cluster: Recorded) -> None:
+    cluster.disallowed_levels = {1, 10}
+    assert (await cluster.look()).status.fine
+    cluster.disallowed_levels = {*range(11)}
+    failure = (await cluster.look(2)).failure
+    assert failure is not None
+    assert "Guardrail" in failure.detail
+
+
+async def test_slow_gossip_table_is_named_and_not_queried_again() -> None:
+    failure = (await scenarios.slow_reverse_dns.last()).failure
+    assert failure is not None
+    assert (failure.kind, "DNS" in failure.detail) == ("not-ready", True)
+
+
+@pytest.mark.parametrize("text", ["[dc2, dc1]", '["dc2","dc1"]'])
+def test_list_settings_are_read_in_both_formats(text: str) -> None:
+    assert parse_names(text) == ("dc1", "dc2")
+
+
 async def test_what_cannot_be_checked_is_listed() -> None:
     denied, granted = await scenarios.rejected.run("optional")
     assert [check.subject for check in denied.poll.skipped_checks] == [scenarios.HINTS]
     assert not granted.poll.skipped_checks
     assert (await scenarios.replication.last("transient")).poll.skipped_checks
+    assert (await scenarios.status_of_a_running_node.last("unknown")).poll.skipped_checks
     assert len((await scenarios.minimal_permissions.last()).poll.skipped_checks) == 1
 
 
@@ -242,7 +361,7 @@ async def test_what_cannot_be_checked_is_listed() -> None:
     ("variant", "kind", "recovers"),
     [
         ("required", "auth", True),
-        ("old_version", "wrong-protocol", True),
+        ("missing_table", "wrong-protocol", True),
         ("no_auth_quorum", "not-ready", True),
         ("wrong_password", "auth", False),
     ],
@@ -269,8 +388,8 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
         "system_views.streaming",
     }  # fmt: skip
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
-    # Each node gets four statements per poll, and four more after 0, 3 and 33 seconds.
-    assert len(queries) == 4 * (4 * 35 + 4 * 3)
+    # Each node gets one statement first, four per poll, and four more after 0, 3 and 33 seconds.
+    assert len(queries) == 4 * (1 + 4 * 35 + 4 * 3)
 
 
 async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -> None:
