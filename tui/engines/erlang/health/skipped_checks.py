@@ -8,7 +8,7 @@ from typing import Final
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.erlang.node_details import UNCHECKED_LIBRARIES, ErlangAnswers
-from tui.view.format import joined
+from tui.engines.erlang.replies import format_name_list
 
 OTP_RELEASES: Final = tuple(map(str, range(23, 30)))
 """The releases whose internal tables and function names the readers know."""
@@ -22,7 +22,10 @@ def find_unknowns(responses: ErlangAnswers) -> Iterator[tuple[str, str]]:
         for library in sorted(UNCHECKED_LIBRARIES.intersection(responses.applications)):
             yield library, "masterless doesn't compare its state between nodes"
     if responses.unread:
-        yield f"the result of {joined(sorted(responses.unread))}", "it could not be decoded"
+        yield (
+            f"the result of {format_name_list(sorted(responses.unread))}",
+            "it could not be decoded",
+        )
     if responses.release not in OTP_RELEASES:
         reason = f"masterless knows only OTP {OTP_RELEASES[0]} to {OTP_RELEASES[-1]}"
         yield f"OTP {responses.release or 'of an unknown release'}", reason
