@@ -13,12 +13,15 @@ from math import cos, pi, sin
 from random import Random
 from typing import Final
 
+from cluster.config import RingConfig
+from cluster.store.ring import build_ring
+from cluster.values.members import NodeId
 from talk.pictures.tiles import has_half_blocks, paint_centred, paint_outline, paint_tile
 from tui.draw.cluster_drawing import Arrow, ClusterDiagram, draw_cluster
 from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
 from tui.draw.node_box import NodeBox
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc
+from tui.draw.ring_band import Arc, Segment
 from tui.glyphs import SETS
 from tui.scene import Scene
 
@@ -213,7 +216,9 @@ def _paint_ring(grid: _GridPainter) -> str:
         ("Hints and anti-entropy", "repair a replica that was down"),
     )
     box, scene = _paint_notes(grid, notes), grid.scene
-    names = [f"n{number}" for number in range(1, 6)]
+    names = tuple(NodeId(f"n{number}") for number in range(1, 6))
+    # Fewer partitions than in the live cluster leave room for their owners on a projector.
+    owners = build_ring(names, 16, 3, RingConfig().load_slack).owners
     nodes = tuple(
         NodeBox(name, name, "down", SETS[scene.glyphs].dead, "dead")
         if name == grid.down
@@ -222,7 +227,8 @@ def _paint_ring(grid: _GridPainter) -> str:
     )
     drawing = ClusterDiagram(
         sides=(nodes,),
-        arcs=(Arc("band"),) * 64,
+        arcs=(Arc("band"),) * len(owners),
+        segments=tuple(Segment(p / len(owners), each[0]) for p, each in enumerate(owners)),
         arrows=tuple(Arrow("n1", name, "", "accent", name == grid.down) for name in ("n3", "n4")),
         glyphs=scene.glyphs,
         colour=scene.colour,

@@ -49,7 +49,7 @@ def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
         )
     if location is not None and location.key:
         location = location._replace(key=KEY_LABEL)
-    paint_border(frame, box, summary, legend(scene, summary, location), None)
+    paint_border(frame, box, summary, legend(scene, summary, location, box), None)
     paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
     return frame
 

@@ -26,7 +26,7 @@ from tui.draw.node_layout import (
     spread_node_positions,
 )
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc, RingGeometry, draw_ring
+from tui.draw.ring_band import Arc, RingGeometry, Segment, draw_ring, mark_boxes
 from tui.glyphs import SETS, GlyphSet
 from tui.view.text_width import text_width
 
@@ -44,8 +44,6 @@ _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
 _ARROW_CELLS_MIN: Final = 3
 _ROUTED_LINKS_MAX: Final = 10
-_SCALE_GAP: Final = 4
-"""Columns between a number of the scale and any other label."""
 
 
 class Arrow(NamedTuple):
@@ -85,12 +83,10 @@ class ClusterDiagram(NamedTuple):
     pin: RingMarker | None = None
     links: tuple[tuple[str, str], ...] = ()
     arrows: tuple[Arrow, ...] = ()
-    scale: tuple[str, ...] = ()
-    """The numbers of the first, the middle and the last partition, to be written around the band."""
+    segments: tuple[Segment, ...] = ()
+    """The parts into which the band is cut, in clockwise order."""
     glyphs: GlyphSet = "braille"
     colour: bool = True
-    gaps: tuple[float, ...] = ()
-    """The boundaries between ranges that aren't in `ranges`, as fractions of the full circle."""
 
 
 @lru_cache(maxsize=16)
@@ -103,9 +99,9 @@ class _ClusterPainter:
     def __init__(self, drawing: ClusterDiagram, width: int, height: int) -> None:
         self.drawing = drawing
         self.nodes = [node for side in drawing.sides for node in side]
-        self.band = band = RingGeometry(width, height, 1 if drawing.scale else 0)
-        gaps = tuple(part.start for part in drawing.ranges) if len(drawing.ranges) > 1 else ()
-        self.frame = draw_ring(band, drawing.arcs, drawing.glyphs, gaps or drawing.gaps).copy()
+        self.marks = marks = mark_boxes(width, height, drawing.segments)
+        self.band = band = RingGeometry(width, height, 1 if marks else 0)
+        self.frame = draw_ring(band, drawing.arcs, drawing.glyphs, drawing.segments).copy()
         self.arena = LayoutArea(
             width,
             height,
@@ -115,16 +111,16 @@ class _ClusterPainter:
             rotation=0.5 if drawing.ranges else 0.0,
         )
         self.walls = split_dividers(self.arena)
-        self.reserved: list[Box] = list(self.walls)
+        self.reserved: list[Box] = [*self.walls, *(box for box in marks if box.width > 2)]
         self.areas: dict[str, Box] = {}
 
     def paint(self) -> Frame:
         self._paint_split_dividers()
         unnamed = self._paint_nodes()
+        self._paint_shares()
         if self.drawing.pin is not None and self.drawing.arcs:
             self._paint_ring_marker(self.drawing.pin)
         self._paint_range_names()
-        self._paint_ring_scale()
         self._paint_arrows()
         self._paint_links()
         self._paint_unlabelled_nodes(unnamed)
@@ -168,14 +164,15 @@ class _ClusterPainter:
         """
         x, y = self.band.cell_at(pin.turn)
         ink = Ink("badge", "accent", bold=True)
-        outward = pin.turn < 0.5
+        # A label that points inward leaves the marks of the segments visible.
+        preferred = (pin.turn < 0.5) != bool(self.band.margin)
         # A label directly above or below a tall node would look like a part of that node.
         margins = [
             Box(area.x, area.y - 1, area.width, area.height + 2)
             for area in self.areas.values()
-            if area.height > 1
+            if area.height > 2
         ]
-        for rightward, label in product((outward, not outward), pin.labels):
+        for rightward, label in product((preferred, not preferred), pin.labels):
             text = f" {KEY_MARK} {label} " if rightward else f" {label} {KEY_MARK} "
             box = Box(x - 1 if rightward else x + 2 - len(text), y, len(text), 1)
             if not overlaps(box, margins, 1) and self._label(text, [box], ink, over_band=True):
@@ -189,7 +186,13 @@ class _ClusterPainter:
             self._label(label, places, Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
-            self._label(pin.caption, self._label_positions_near(home, 3), Ink("accent"))
+            # A caption close to a mark would read as a part of it.
+            apart = (
+                box
+                for box in self._label_positions_near(home, 3)
+                if not overlaps(box, self.marks, 3)
+            )
+            self._label(pin.caption, apart, Ink("accent"))
 
     def _paint_range_names(self) -> None:
         for part in self.drawing.ranges:
@@ -203,19 +206,36 @@ class _ClusterPainter:
             places = (Box(max(0, min(last, x - len(text) // 2)), y, len(text), 1) for x, y in cells)
             self._label(text, places, Ink("title", "done.bg", bold=True), over_band=True)
 
-    def _paint_ring_scale(self) -> None:
-        if not self.drawing.scale:
-            return
-        first, middle, last = self.drawing.scale
-        x, rows = self.frame.width // 2, self.band.radius / DOTS_Y
-        top, bottom = int(self.frame.height / 2 - rows) - 1, int(self.frame.height / 2 + rows + 0.9)
-        for text, left, y in (
-            (f"{last} ╎ {first}", x - len(last) - 1, top),
-            (middle, x - len(middle) // 2, bottom),
+    def _paint_shares(self) -> None:
+        """Write the shares of one-row nodes next to their names, unless any of them has no room."""
+        places: list[tuple[NodeBox, Box]] = []
+        # In a low picture, the shares would crowd the names of the ranges, or the walls.
+        if len(self.nodes) > _NAMED_MAX or (
+            (self.drawing.ranges or self.walls) and self.frame.height < 20
         ):
-            # A number close to another label would read as a part of that label.
-            if not overlaps(box := Box(left, y, len(text), 1), self.reserved, _SCALE_GAP):
-                self._label(text, [box], Ink("faint"))
+            return
+        for node in (node for node in self.nodes if node.share):
+            if (area := self.areas.get(node.name)) is None or area.height > 1:
+                return
+            x = area.x + (text_width(node.label) + 3 - len(node.share)) // 2
+            boxes = (
+                Box(x + dx, y, len(node.share), 1)
+                for y in (area.bottom, area.y - 1)
+                for dx in (0, 1, -1)
+            )
+            free = (
+                b for b in boxes if self._is_free(b) and not overlaps(b, (p for _, p in places), 1)
+            )
+            if (box := next(free, None)) is None:
+                return
+            places.append((node, box))
+        for node, box in places:
+            self.frame.text(box.x, box.y, node.share, "muted")
+            # The share becomes a part of the node, so that arrows don't bend around it.
+            area = self.areas[node.name]
+            left = min(area.x, box.x)
+            both = Box(left, min(area.y, box.y), max(area.right, box.right) - left, 2)
+            self.areas[node.name] = self.reserved[self.reserved.index(area)] = both
 
     # --- nodes and walls -------------------------------------------------------------------------
 

@@ -57,6 +57,10 @@ class NodeBox(NamedTuple):
     """The state or the role, in one word."""
     tags: tuple[NodeBadge, ...] = ()
     selected: bool = False
+    share: str = ""
+    """The node's part of the ring, such as "41/64", or a recent change of it, such as "+33"."""
+    is_new: bool = False
+    """Whether the node has just joined the ring."""
 
 
 def drawn_area(node: NodeBox, box: Box) -> Box:
@@ -74,6 +78,8 @@ def node_colours(node: NodeBox) -> tuple[str, str]:
     """Return the colour roles for the text and the background of a node's filled box."""
     if node.selected and node.condition == "up":
         return "badge", "selection"
+    if node.is_new and node.condition == "up":
+        return "badge", "accent"
     return "title" if node.condition == "up" else "badge", FILLS[node.condition]
 
 
@@ -110,14 +116,21 @@ def _paint_filled_node(
     rows = [""] * box.height
     letters = _name_in_block_letters(frame, node.label, box) if blocks else []
     if letters:
-        rows[1:4] = letters
-        rows[0] = f"{node.symbol} {node.caption}".strip()
+        beside = f" {node.share:5}" if node.share and len(letters[0]) + 6 < box.width else ""
+        rows[1:4] = [
+            line + text.ljust(len(beside))
+            for line, text in zip(letters, ("", beside, ""), strict=True)
+        ]
+        rows[0] = f"{node.symbol} {node.caption}".strip() or ("" if beside else node.share)
     else:
-        middle = box.height // 2
+        # The share goes below the name. A tag pushes both up, unless there is a caption above.
+        middle = box.height // 2 - bool(node.share and node.tags and not node.caption)
         rows[middle] = first_fitting([f"{node.symbol} {node.label}".strip(), node.label], box.width)
         rows[middle - 1] = first_fitting([node.caption], box.width)
+        rows[middle + 1] = node.share
     for row, text in enumerate(rows):
-        frame.text(box.x, box.y + row, center(text, box.width), text_role, bg=fill, bold=True)
+        bold = not text or text != node.share
+        frame.text(box.x, box.y + row, center(text, box.width), text_role, bg=fill, bold=bold)
     if highlighted:
         frame.text(box.x, box.y + box.height // 2, "▸", text_role, bg=fill, bold=True)
         frame.text(box.right - 1, box.y + box.height // 2, "◂", text_role, bg=fill, bold=True)

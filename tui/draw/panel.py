@@ -1,6 +1,6 @@
 """Titled panels, chips and the rectangles that screens are laid out with.
 
-    ╭ 3 Membership as seen by ─────────── ✕ 4 of 5 alive ─╮
+    ╭ 3 Membership of 5 nodes ─────────── ✕ 4 of 5 alive ─╮
     │ content                                             │
     ╰ legend ─────────────────────────────────────────────╯
 

@@ -3,21 +3,27 @@
 Lengths are in braille dots, which are square. A cell is two dots wide and four dots high, and it has
 one colour, so each cell shows one partition. A partition that is narrower than a cell takes the
 nearest cell if its `Arc.priority` is higher, so a small picture never hides a problem.
+Segments are separated by leaving out dots, and their owners' marks stand outside the band.
 """
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from functools import lru_cache
 from math import atan2, cos, hypot, sin, tau
 from typing import Final, Literal, NamedTuple
 
 from tui.draw.frame import DOTS_X, DOTS_Y, Frame, Ink, Point, dot_pattern, ink_index
+from tui.draw.panel import Box
 from tui.glyphs import GlyphSet
 
 Weight = Literal["full", "half", "line", "broken"]
 """How much of the band's thickness an arc fills. A "broken" arc has every second dot."""
 
+_SEGMENT_DOTS_MIN: Final = 2.6
+"""Mean length of a segment below which separate segments would look like noise."""
+_MARKED_DOTS_MIN: Final = 3.8
+"""Mean length of a segment from which it has room for a mark, and stays distinct if it is thin."""
 _BRAILLE: Final = 0x2800
 _UPPER_DOTS: Final = 0x1B
 _ALTERNATE_DOTS: Final = 0x95
@@ -36,10 +42,22 @@ class Arc(NamedTuple):
     priority: int = 0
 
 
+class Segment(NamedTuple):
+    """A partition or a range. It starts at the fraction `start` of the full circle, and ends where
+    the next segment starts.
+    """
+
+    start: float
+    mark: str = ""
+    """A character or a few that identify the owner, drawn beside the segment."""
+    ink: Ink = Ink("faint")
+
+
 class RingGeometry(NamedTuple):
     """The geometry of the ring in a picture of `width` by `height` cells.
 
-    The ring is as large as possible while leaving `margin` rows free above and below.
+    The ring is as large as possible while leaving `margin` rows free above and below, and twice as
+    many columns on each side.
     """
 
     width: int
@@ -49,11 +67,11 @@ class RingGeometry(NamedTuple):
     @property
     def radius(self) -> float:
         """The outer radius in dots."""
-        return min(self.width * DOTS_X - 4, (self.height - 2 * self.margin) * DOTS_Y - 2) / 2
+        return min(self.width * DOTS_X - 4, self.height * DOTS_Y - 2) / 2 - self.margin * DOTS_Y
 
     @property
     def thickness(self) -> float:
-        return min(6.0, max(3.0, self.radius / 11.5))
+        return min(6.0, max(3.6 if self.radius > 24 else 3.0, self.radius / 11.5))
 
     @property
     def inner_radius(self) -> float:
@@ -119,25 +137,74 @@ def _ring_cells(band: RingGeometry) -> list[_RingCell]:
     return sorted(cells, key=lambda cell: cell.turn)
 
 
-def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet) -> str:
-    dots = cell.dots[weight]
+def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet, mask: int) -> str:
+    dots = cell.dots[weight] & mask
     if glyphs == "braille":
         return chr(_BRAILLE + dots) if dots else " "
     if glyphs == "ascii" or weight in ("line", "broken"):
-        return _SWATCHES[glyphs][weight] if cell.dots["full"].bit_count() >= 4 else " "
+        return _SWATCHES[glyphs][weight] if (cell.dots["full"] & mask).bit_count() >= 4 else " "
     upper, lower = (dots & _UPPER_DOTS).bit_count() >= 2, (dots & ~_UPPER_DOTS).bit_count() >= 2
     return " ▀▄█"[upper + 2 * lower]
 
 
 @lru_cache(maxsize=8)
-def draw_ring(
-    band: RingGeometry, arcs: tuple[Arc, ...], glyphs: GlyphSet, gaps: tuple[float, ...] = ()
-) -> Frame:
-    """Return a cached frame with the ring of partitions.
-
-    `gaps` lists the positions, as fractions of the full circle, at which a gap separates two
-    ranges.
+def _segment_dots(band: RingGeometry, starts: tuple[float, ...]) -> dict[tuple[int, int], int]:
+    """Return the dots of each cell that remain when a gap is left at the start of each segment.
+    A tiny segment has no gap, which would hide it.
     """
+    (centre_x, centre_y), length = band.centre, tau * (band.radius - band.thickness / 2)
+    gap = min(3.0, max(1.0, length / len(starts) / 4)) / length
+    points: list[Point] = []
+    for cell in _ring_cells(band):
+        for x in range(cell.x * DOTS_X, (cell.x + 1) * DOTS_X):
+            for y in range(cell.y * DOTS_Y, (cell.y + 1) * DOTS_Y):
+                turn = atan2(x + 0.5 - centre_x, centre_y - y - 0.5) / tau % 1.0
+                index = bisect_right(starts, turn) - 1
+                is_tiny = (starts[(index + 1) % len(starts)] - starts[index]) % 1.0 < 2 * gap
+                if is_tiny or (turn - starts[index]) % 1.0 >= gap:
+                    points.append((x, y))
+    pattern = dot_pattern(band.width, band.height, points)
+    return {(number % band.width, number // band.width): dots for number, dots in pattern}
+
+
+@lru_cache(maxsize=16)
+def mark_boxes(width: int, height: int, segments: tuple[Segment, ...]) -> tuple[Box, ...]:
+    """Return the place of each segment's mark, outside a band with a margin of one row. The result
+    is empty unless every mark fits beside its segment.
+    """
+    band = RingGeometry(width, height, 1)
+    longest = max((len(segment.mark) for segment in segments), default=0)
+    if not longest or tau * band.radius < _MARKED_DOTS_MIN * len(segments):
+        return ()
+    (centre_x, centre_y), boxes = band.centre, list[Box]()
+    taken = {(cell.x + dx, cell.y) for cell in _ring_cells(band) for dx in (-1, 0, 1)}
+    for segment, following in zip(segments, (*segments[1:], segments[0]), strict=True):
+        angle = tau * (segment.start + (following.start - segment.start) % 1.0 / 2)
+        if not (size := len(segment.mark)):
+            boxes.append(Box(0, 0, 0, 0))
+            continue
+        x = (centre_x + (band.radius + 2 + size) * sin(angle)) / DOTS_X - size / 2
+        y = (centre_y - (band.radius + 2) * cos(angle)) / DOTS_Y - 0.5
+        free = [
+            (hypot(left - x, 2 * (row - y)), left, row)
+            for row in range(max(0, round(y) - 1), min(height, round(y) + 2))
+            for left in range(max(0, round(x) - 3), min(width - size + 1, round(x) + 4))
+            if taken.isdisjoint((left + dx, row) for dx in range(size))
+            and hypot((left + size / 2) * DOTS_X - centre_x, (row + 0.5) * DOTS_Y - centre_y) > band.radius
+        ]  # fmt: skip
+        if not free:
+            return ()
+        _, left, row = min(free)
+        boxes.append(Box(left, row, size, 1))
+        taken.update((left + dx, row) for dx in range(-1, size + 1))
+    return tuple(boxes)
+
+
+@lru_cache(maxsize=8)
+def draw_ring(
+    band: RingGeometry, arcs: tuple[Arc, ...], glyphs: GlyphSet, segments: tuple[Segment, ...] = ()
+) -> Frame:
+    """Return a cached frame with the ring of partitions. The marks need a band with a margin."""
     frame, cells = Frame(band.width, band.height), _ring_cells(band)
     if not arcs or not cells:
         return frame
@@ -148,10 +215,15 @@ def draw_ring(
         nearest = bisect_left(turns, (partition + 0.5) / len(arcs)) % len(cells)
         if arcs[partition].priority > shown[nearest].priority:
             shown[nearest] = arcs[partition]
-    half_gap = 2.0 / (tau * band.radius)
+    dots_min = _SEGMENT_DOTS_MIN if all(arc.weight == "full" for arc in arcs) else _MARKED_DOTS_MIN
+    dots_min *= 1 if glyphs == "braille" else 3  # Other glyph sets can leave out only whole cells.
+    is_cut = 1 < len(segments) <= tau * band.radius / dots_min
+    kept = _segment_dots(band, tuple(segment.start for segment in segments)) if is_cut else {}
     for cell, arc in zip(cells, shown, strict=True):
-        if not any(abs((cell.turn - gap + 0.5) % 1.0 - 0.5) < half_gap for gap in gaps):
-            character = _cell_glyph(cell, arc.weight, glyphs)
-            if character != " ":
-                frame.put(cell.x, cell.y, character, ink_index(Ink(arc.role)))
+        mask = kept.get((cell.x, cell.y), 0) if is_cut else 0xFF
+        if (character := _cell_glyph(cell, arc.weight, glyphs, mask)) != " ":
+            frame.put(cell.x, cell.y, character, ink_index(Ink(arc.role)))
+    boxes = mark_boxes(band.width, band.height, segments) if band.margin else ()
+    for box, (_, mark, ink) in zip(boxes, segments, strict=False):
+        frame.text(box.x, box.y, mark, ink.fg, bg=ink.bg, bold=ink.bold)
     return frame

@@ -41,6 +41,8 @@ from tui.view.model import SAMPLES_US, Belief, NodeView, Sample
 from tui.view.trace import family_totals
 
 OTHER_SECRETS_MAX: Final = 64
+RING_SETTLED_US: Final = 2_000_000
+"""Ring changes that follow each other or a start sooner than this count as one change."""
 
 
 NEW_BELIEF = Belief(MemberState.ALIVE, 0, 0, 0, NodeId(""), "boot", NodeId(""))
@@ -255,16 +257,19 @@ def apply_suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirm
     return replace(node, beliefs={**node.beliefs, payload.subject: new})
 
 
-def apply_ring_change(node: NodeView, _: Fact, payload: RingChanged) -> NodeView:
+def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeView:
     if payload.ring.undivided:
         return node
     gained = _owned_partitions(payload.ring, node.name) - _owned_partitions(node.ring, node.name)
     waiting = {*node.filling_partitions, *gained} & _owned_partitions(payload.ring, node.name)
     if not payload.gained:
         waiting &= set(node.filling_partitions)
+    settled = fact.at - max(node.ring_changed_at, node.started_at) >= RING_SETTLED_US
     return replace(
         node,
         ring=payload.ring,
+        previous_ring=node.ring if settled else node.previous_ring,
+        ring_changed_at=fact.at,
         filling_partitions=tuple(sorted(waiting)),
         filling=len(waiting),
         transfers={p: item for p, item in node.transfers.items() if p in waiting},

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence, Sized
+from os.path import commonprefix
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
@@ -181,6 +182,7 @@ def slot_percent(ring: RingTable, partitions: int) -> int:
 
 NAME: Final = re.compile(r"[\w.+~-]+@[\w.:+~-]*\w|[\w.@-]*\w")
 """Matches a word that could be a node name. The host in NAME@HOST can be an IPv6 address."""
+_WORD: Final = re.compile(r"\d+|[^\W\d_]+|.")
 
 
 def listed(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
@@ -212,10 +214,18 @@ def abbreviate_name(name: str, max_width: int, tail_width: int | None = None) ->
 
 
 def _last_octets(name: str, count: int) -> str:
-    """Return the end of an IPv4 address, such as ".11". Return any other name unchanged."""
-    octets = name.split(".")
+    """Return the end of a name's IPv4 address, such as ".11". Return any other name unchanged."""
+    octets = name.rpartition("@")[2].split(".")
     is_address = len(octets) == 4 and all(octet.isdigit() for octet in octets)
     return "." + ".".join(octets[-count:]) if is_address else name
+
+
+def _differing_words(names: list[str]) -> list[str]:
+    """Remove the words and numbers with which all names begin or end, such as "web-" in "web-11"."""
+    words = [_WORD.findall(name) for name in names]
+    start, end = len(commonprefix(words)), len(commonprefix([each[::-1] for each in words]))  # noqa: RUF071
+    rests = ["".join(each[start : len(each) - end]) for each in words]
+    return rests if all(rests) else names
 
 
 def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
@@ -233,6 +243,8 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
         [name.rpartition("@")[2] for name in full_names],
         [name if "@" in name else name.rpartition(":")[2] for name in full_names],
         *([_last_octets(name, count) for name in full_names] for count in (1, 2)),
+        _differing_words(full_names),
+        _differing_words([name.partition("@")[0] for name in full_names]),
         [abbreviate_name(name.partition("@")[0], max_width) for name in full_names],
         [abbreviate_name(name, max_width) for name in full_names],
         [abbreviate_name(name.partition("@")[0], max_width, max_width - 2) for name in full_names],

@@ -13,7 +13,7 @@ _INSIDE: Final = (*_NODE, *_TREE)
 
 ENTRIES: Final = (
     E(("polled",), "The cluster is polled at a fixed interval, so times are accurate only to that interval."),
-    E(("says of it", "tells no", "doesn't report"),
+    E(("says of it", "tells no", "doesn't report", "doesn't read"),
       "The figures that this system reports. Other figures are left out."),
     E(("health score",),
       "0 is healthy. A higher score means that the agent itself is slow, so it waits longer before it suspects a peer."),

@@ -76,7 +76,7 @@ ENTRIES: Final = (
     E(("disk kB/s",), "Kilobytes per second that the node writes to its data directory.", screens=_NODE),
     E(("loop lag ms",), "How late the node's timers run. An overloaded node might be suspected wrongly.",
       lag_now, screens=_NODE),
-    E(("memory MB", "memory by type"), "The resident memory of the node's process.", screens=(*_NODE, "rooms")),
+    E(("memory MB", "memory by type"), "The resident memory of the node's process. Erlang and CouchDB report allocated memory.", screens=(*_NODE, "rooms")),
     E(("Peers", "peer", "state"), "The other members, and the state of each in this node's view.", screens=_NODE),
     E(("sees it as", "sees it"), "The state of this node in the peer's view.", screens=_NODE),
     E(("heard",), "The time since this node last received a message directly from the peer.", screens=_NODE),

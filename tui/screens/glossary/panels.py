@@ -47,7 +47,7 @@ ENTRIES: Final = (
       "The time that each membership change took to reach every node.", describe_view_agreement,
       screens=_PLOTS),
     E(("at the clients", "at the nodes"), "Where the requests were counted.", screens=_PLOTS),
-    E(("Memory", "resident"), "The physical memory that all nodes use together.", screens=_PLOTS),
+    E(("Memory", "as reported"), "The memory of all nodes together. Erlang and CouchDB report allocated memory, and the others resident memory.", screens=_PLOTS),
     E(("Network",), "The bytes that all nodes send per second.", screens=_PLOTS),
     E(("Disk",), "The bytes that all nodes write to disk per second.", screens=_PLOTS),
     E(("Event loop lag",), "The delay with which the slowest node runs its timers.", screens=_PLOTS),

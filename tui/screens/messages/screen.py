@@ -25,7 +25,6 @@ from tui.screens.messages.true_scale import (
     step_symbol_style,
     untraced,
 )
-from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
@@ -61,7 +60,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     story = displayed_trace(scene.view, scene.now, scene.story_selection)
     if scene.view.observed.links:
         story = None
-        paint_cluster_panel(frame, scene, paint_traffic_screen(frame, scene, box))
+        paint_traffic_screen(frame, scene, box)
     elif story is None and scene.story_selection.only is not None:
         _paint_no_match(frame, scene, box, scene.story_selection.only)
     elif story is None:

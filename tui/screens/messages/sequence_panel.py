@@ -10,6 +10,7 @@ from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.panels.followed import trace_replay_progress
+from tui.screens.panels.ring_state import short_labels
 from tui.status.stories.sequence import (
     SequenceDiagram,
     operation_label_variants,
@@ -47,13 +48,14 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
         paint_traffic_panel(frame, scene, box)
         return
     lanes = choose_lanes(scene, diagram, box.width - 4)
-    idle = count_idle_nodes(scene.view, diagram, lanes)
+    idle = _idle_note(scene, diagram, lanes)
     key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
     panel = _PANELS.get(
         diagram, key, lambda: _render(scene, story, diagram, lanes, played, idle, box)
     )
     paste_with_click_targets(frame, panel, box)
-    _paint_message_rates(frame, scene.view, box)
+    if not idle or box.height >= _FOOTER_MIN_HEIGHT:
+        _paint_message_rates(frame, scene.view, box)
 
 
 def paste_with_click_targets(frame: Frame, picture: Frame, box: Box) -> None:
@@ -72,21 +74,30 @@ def count_idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[L
     return max(0, total - sum(1 for name in involved if name))
 
 
+def _idle_note(scene: Scene, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> str:
+    """Return a note that explains why some nodes have no lifeline, or "" if all have one."""
+    count = count_idle_nodes(scene.view, diagram, lanes)
+    if not count:
+        return ""
+    omitted = scene.view.nodes.keys() - {lane.name for lane in lanes}
+    if len(omitted) == count <= 2:
+        return f"{' and '.join(sorted(short_labels(scene)[name] for name in omitted))} took no part"
+    return f"{counted(count, 'other node')} took no part"
+
+
 def _render(
     scene: Scene,
     story: Story,
     diagram: SequenceDiagram,
     lanes: tuple[Lane, ...],
     rows_played: int,
-    idle_count: int,
+    idle: str,
     box: Box,
 ) -> Frame:
     panel = Frame(box.width, box.height)
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _subtitle_and_status(scene, story, box.width)
-    legend = (
-        [[(f"{counted(idle_count, 'other node')} took no part", "muted")]] if idle_count else []
-    )
+    legend = [[(idle, "muted")]] if idle else []
     if missing := unavailable_reason(scene.view, "messages"):
         legend = [[(missing, "muted")]]
     content = paint_panel(
@@ -97,7 +108,7 @@ def _render(
         subtitle=subtitle,
         status=[status],
         status_role="accent",
-        legend=legend if has_footer or missing else [],
+        legend=legend,
     )
     if has_footer:
         spare = content.height - 2 > len(diagram.rows)

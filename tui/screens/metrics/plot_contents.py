@@ -226,7 +226,7 @@ def secondary_charts(scene: Scene, columns: int, plot_index: int = 0) -> Iterato
         return latency(round(us))
 
     for title, subtitle, gauge, label in (
-        ("Memory", "resident, all nodes", metrics.MEMORY, size),
+        ("Memory", "as reported, all nodes", metrics.MEMORY, size),
         ("Network", "bytes/s sent, all nodes", metrics.NETWORK, size),
         ("Disk", "bytes/s written, all nodes", metrics.DISK, size),
         ("Event loop lag", "slowest node", metrics.LAG, format_microseconds),

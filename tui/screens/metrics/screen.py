@@ -7,7 +7,7 @@ has no data for a chart, another metric takes its place, and the panel's bottom 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -42,7 +42,6 @@ BRIEF: Final = 24
 _SIDEBAR_MIN_WIDTH: Final = 160
 _SIDEBAR_WIDTH: Final = 44
 _SIDEBAR_ENTRY_ROWS: Final = 5
-_SUBSTITUTE_PANELS: Final = (paint_events_panel, paint_cluster_panel, paint_roles_panel)
 
 
 class _Layout(NamedTuple):
@@ -68,17 +67,15 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     layout = _choose_layout(scene, width, height)
     if layout.charts.height < 3 or width < 20:
         return frame
-    substitutes = _SUBSTITUTE_PANELS if scene.view.nodes else ()
-    if scene.view.observed.links:
-        substitutes = (paint_links_panel, paint_cluster_panel, paint_events_panel)
-    panels = iter(substitutes)
+    panels = _substitute_panels(scene)
     across = 0
     for name, chart, box in _placed_charts(scene, layout):
         across = plot_area_width(box.width)
         if not chart.has_values and (paint_other := next(panels, None)):
             paint_other(frame, scene, box)
-            # The panels of an external system use their borders for their own legends.
-            if not scene.view.observed.links and len(chart.empty) + 4 < box.width:
+            # A legend is worth more than the note, which the list of metrics repeats.
+            has_legend = paint_other is not paint_events_panel and scene.view.observed.links
+            if not has_legend and len(chart.empty) + 4 < box.width:
                 note = f" {chart.empty} "
                 x = frame.text(box.x + 1, box.bottom - 1, note, "muted")
                 frame.text(x, box.bottom - 1, "─" * (box.right - 1 - x), "border")
@@ -90,6 +87,17 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         paint_list = _paint_sidebar if layout.charts.x else _paint_metric_list
         paint_list(frame, scene, layout.metric_list, across)
     return frame
+
+
+def _substitute_panels(scene: Scene) -> Iterator[Callable[[Frame, Scene, Box], None]]:
+    """Yield the panels that take the places of charts without data."""
+    observed = scene.view.observed
+    if observed.links:
+        yield paint_links_panel
+    if scene.view.nodes:
+        yield paint_events_panel
+    if scene.view.nodes and not observed.rings:
+        yield from (paint_cluster_panel, paint_roles_panel)
 
 
 def prerender_charts(scene: Scene, width: int, height: int) -> None:

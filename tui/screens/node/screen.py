@@ -78,18 +78,24 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     chart_rows = max(1, min(3, (left.height - 9) // max(1, charts)))
     metrics, events = left.split_top(charts * chart_rows + 2 if charts else 0)
     paint_metrics_panel(frame, scene, metrics, node, chart_rows=chart_rows)
-    events = _paint_ring_shares(frame, scene, events, node)
-    _paint_events(frame, scene, events, node)
     details = wrap_fields(engine_fields(node), right.width - 4)
     data = data_fields(scene, node, right.width - 4)
     settings = failure_detector_fields(scene)
+    peer_rows = max(4, len(scene.view.nodes) + 2)
+    # Details that don't fit below the peers continue in the rows that the events don't need.
+    room = right.height - min(7, peer_rows) - 2 - (len(data) + 2) * bool(data)
+    if len(details) > room > 0:
+        count = sum(bool(field.label) for field in details[: room + 1]) - 1
+        details = wrap_fields(engine_fields(node)[:count], right.width - 4)
+        events = _paint_more_details(frame, events, engine_fields(node)[count:])
+    events = _paint_ring_shares(frame, scene, events, node)
+    _paint_events(frame, scene, events, node)
     panels = [
         (title, fields)
         for title, fields in (("Details", details), ("Data", data), ("Failure detector", settings))
         if fields
     ]
     needed = sum(len(fields) + 2 for _, fields in panels)
-    peer_rows = max(4, len(scene.view.nodes) + 2)
     spare = max(0, right.height - needed - peer_rows) // (len(panels) + 1)
     peers, right = right.split_top(
         min(peer_rows + spare, max(7, right.height - needed)) if panels else right.height
@@ -110,6 +116,15 @@ def _paint_narrow_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -
     paint_metrics_panel(frame, scene, metrics, node, details=details)
     paint_peers_panel(frame, scene, peers, node)
     _paint_events(frame, scene, _paint_ring_shares(frame, scene, events, node), node)
+
+
+def _paint_more_details(frame: Frame, box: Box, fields: list[Field]) -> Box:
+    """Draw the details that have no room elsewhere, and return the area that remains."""
+    fields = wrap_fields(fields, box.width - 4)
+    rows = len(fields) + 2
+    panel, rest = box.split_top(rows if box.height - rows >= 3 else box.height)
+    paint_fields_panel(frame, panel, "More details", fields)
+    return rest
 
 
 def _paint_ring_shares(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:

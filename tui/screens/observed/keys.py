@@ -9,7 +9,12 @@ from tui.draw.frame import Frame
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.observed.nodes import paint_overview_panels
-from tui.screens.observed.picture import paint_named_ring, shown_availability, split_side_label
+from tui.screens.observed.picture import (
+    is_picture_informative,
+    paint_named_ring,
+    shown_availability,
+    split_side_label,
+)
 from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_role
 from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_key_lookup
 from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
@@ -29,7 +34,7 @@ def paint_keys_screen(frame: Frame, scene: Scene, body: Box) -> None:
         paint_paragraphs(frame, paint_panel(frame, message, "Keys"), [(reason, "muted")])
         paint_overview_panels(frame, scene, rest)
         return
-    if body.width >= _TWO_COLUMNS:
+    if body.width >= _TWO_COLUMNS and is_picture_informative(scene):
         body, picture = body.split_left(body.width - min(body.width * 9 // 20, 2 * body.height + 4))
         paint_named_ring(frame, scene, picture, ring, "ring")
     lookup, rest = body.split_top(LOOKUP_ROWS)

@@ -23,8 +23,8 @@ def paint_nodes_screen(frame: Frame, scene: Scene, body: Box) -> None:
 
 
 def paint_overview_panels(frame: Frame, scene: Scene, box: Box) -> None:
-    """Fill spare space with the cluster picture and the latest events."""
-    has_picture = box.height >= 11 and box.width >= 100
+    """Fill spare space with the latest events, and with the cluster picture unless it is a ring."""
+    has_picture = box.height >= 11 and box.width >= 100 and not scene.view.observed.rings
     picture, events = box.split_left(min(box.width // 2, 2 * box.height + 4) * has_picture)
     paint_cluster_panel(frame, scene, picture)
     paint_events_panel(frame, scene, events)

@@ -16,20 +16,20 @@ from tui.draw.cluster_drawing import (
     KEY_MARK,
     Arrow,
     ClusterDiagram,
-    Range,
     RingMarker,
     draw_cluster,
 )
 from tui.draw.frame import Frame, StyledText
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
-from tui.draw.ring_band import Arc, legend_swatch
+from tui.draw.ring_band import Arc, Segment, legend_swatch, mark_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.messages.sequence_panel import paste_with_click_targets
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
+    SELECTED_MARK,
     drawing_sides,
     legend,
     node_boxes,
@@ -37,9 +37,10 @@ from tui.screens.panels.cluster_picture import (
     paint_picture,
     paint_ring_panel,
     partition_arcs,
+    picture_labels,
     summarise,
 )
-from tui.screens.panels.ring_state import node_labels, ring_state, shorten
+from tui.screens.panels.ring_state import node_labels, owner_marks, ring_state, shorten
 from tui.status.state.observed import (
     NOT_INSPECTED,
     KeyPlacement,
@@ -70,12 +71,10 @@ from tui.view.ring_ranges import (
 
 PARTS: Final = 256
 _ARROWS_MAX: Final = 4
-_SPLIT_SHARES_WIDTH: Final = 50
-"""Panel width from which the nodes of a split cluster have room for their shares."""
-_SEPARATED_MAX: Final = 32
+_SEPARATED_MAX: Final = 64
 """Maximum number of ranges for which the band shows their boundaries."""
-_NAMED_MAX: Final = 16
-"""Maximum number of ranges for which the band of the Ring tab names the owners."""
+_OWNER_MARKS_MAX: Final = 48
+"""Number of replicas up to which all owners of a range are marked, and not only the first."""
 
 
 def paint_cluster_panel(
@@ -90,10 +89,28 @@ def paint_cluster_panel(
         paint_named_ring(frame, scene, box, ring, tab, _arrows(scene))
     elif scene.view.observed.links:
         summary, arrows = summarise(scene), _arrows(scene)
-        paint_border(frame, box, summary, _arrow_legend(arrows) + legend(scene, summary, None), tab)
+        paint_border(
+            frame, box, summary, _arrow_legend(arrows) + legend(scene, summary, None, box), tab
+        )
         paint_picture(frame, scene, box.inset(1, 1), summary, None, arrows=arrows)
     else:
         paint_ring_panel(frame, scene, box, tab)
+
+
+def is_picture_informative(scene: Scene) -> bool:
+    """Return whether the cluster picture shows more than a list of the nodes would.
+
+    A named ring doesn't if it has one colour, no sides, and no visible ranges with different owners.
+    """
+    ring = shown_ring(scene.view, scene.now, scene.ring)
+    if ring is None or ring_state(scene).membership.network_groups:
+        return True
+    layout = ring.layout
+    ranges = range(len(_range_circle_fractions(layout)))
+    if len({frozenset(owners_of(layout, index)) for index in ranges}) > 1:
+        return True
+    state = shown_availability(scene, layout)
+    return state.is_known and len(set(part_health(layout, state.live, PARTS))) > 1
 
 
 def _arrows(scene: Scene) -> tuple[Arrow, ...]:
@@ -216,17 +233,13 @@ def paint_named_ring(
     subtitle = count_of(len(layout.ends), layout.terms.range)
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
         subtitle = ""
-    entries = _ring_legend(scene, ring, state) + _arrow_legend(arrows)
-    # The Ring tab lists the shares in its table.
-    with_shares = tab is not None and not scene.view.nodes.keys().isdisjoint(layout.members)
-    if state.side and box.width < _SPLIT_SHARES_WIDTH:
-        with_shares = False
-    if with_shares:
-        entries.append([("%", "title"), (" owned", "muted")])
+    inner, entries = box.inset(1, 1), _ring_legend(scene, ring, state)
+    segments, note = _segments(layout, scene.selected)
+    entries += [note] * bool(mark_boxes(inner.width, inner.height, segments))
+    entries += [*_arrow_legend(arrows), [("%", "title"), (" owned", "muted")]]
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
-    inner = box.inset(1, 1)
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
-        drawing = _build_ring_drawing(scene, layout, state, inner, arrows, with_shares=with_shares)
+        drawing = _build_ring_drawing(scene, layout, state, inner, arrows)
         paste_with_click_targets(frame, draw_cluster(drawing, inner.width, inner.height), inner)
 
 
@@ -236,22 +249,19 @@ def _build_ring_drawing(
     state: RingAvailability,
     box: Box,
     arrows: tuple[Arrow, ...],
-    *,
-    with_shares: bool,
 ) -> ClusterDiagram:
     nodes, owned, marked = (
         ring_state(scene),
         ownership_fractions(layout),
         marked_range(scene, layout),
     )
-    labels = node_labels(tuple(nodes.states), max(6, box.width // 7))
+    labels = picture_labels(scene, box)
     boxes = node_boxes(scene, nodes, labels, None, numbered=False)
     idle = out_of_service_nodes(scene.view)
 
     def annotate_node_box(node: NodeBox) -> NodeBox:
-        if with_shares:
-            share = percent(owned.get(NodeId(node.name), 0.0))
-            node = node._replace(label=f"{node.label} {share}")
+        if not nodes.states.keys().isdisjoint(owned):
+            node = node._replace(share=percent(owned.get(NodeId(node.name), 0.0)))
         if node.name in idle and node.condition == "up":
             node = node._replace(condition="doubtful")
         if marked is not None and node.name in marked.owners and node.condition != "down":
@@ -278,8 +288,7 @@ def _build_ring_drawing(
         arrows=arrows,
         glyphs=scene.glyphs,
         colour=scene.colour,
-        gaps=tuple(start for start, _ in _range_circle_fractions(layout)),
-        ranges=() if with_shares else _owner_labelled_ranges(scene, layout, box),
+        segments=_segments(layout, scene.selected)[0],
     )
 
 
@@ -292,24 +301,35 @@ def range_label(layout: RingLayout, index: int) -> str:
 def _range_circle_fractions(layout: RingLayout) -> tuple[tuple[float, float], ...]:
     """Return the start and the end of each range, as fractions of the full circle.
 
-    The result is empty if a range is so small that the gaps around it would hide it.
+    The result is empty if there are too many ranges to tell apart.
     """
     positions, lengths = ring_size(layout), range_lengths(layout)
-    if len(lengths) < 2 or min(lengths) * _SEPARATED_MAX < positions:
+    if not 1 < len(lengths) <= _SEPARATED_MAX:
         return ()
     ends = ((end + 1 - layout.lowest) / positions for end in layout.ends)
     return tuple((end - n / positions, end) for end, n in zip(ends, lengths, strict=True))
 
 
-def _owner_labelled_ranges(scene: Scene, layout: RingLayout, box: Box) -> tuple[Range, ...]:
-    """Return the ranges with the names of their owners, if the band has room for all names."""
-    turns = _range_circle_fractions(layout)
-    if len(turns) > min(_NAMED_MAX, box.height // 2):
-        return ()
-    names = [short_list(scene, owners_of(layout, index)) for index in range(len(turns))]
-    if max(map(len, names), default=0) > box.width // 5:
-        return ()
-    return tuple(Range(*turn, name) for turn, name in zip(turns, names, strict=True))
+@lru_cache(maxsize=8)
+def _segments(
+    layout: RingLayout, selected: NodeId | None
+) -> tuple[tuple[Segment, ...], StyledText]:
+    """Return a segment for each range of a ring with few ranges, and the legend entry for the marks.
+    The marks name all owners of a range, or only the first if there would be too many. A range
+    that is too short for a mark has none.
+    """
+    turns, marks, terms = _range_circle_fractions(layout), owner_marks(layout.members), layout.terms
+    count = layout.replicas if len(turns) * layout.replicas <= _OWNER_MARKS_MAX else 1
+    segments: list[Segment] = []
+    note: StyledText = []
+    for index, (start, end) in enumerate(turns):
+        owners = owners_of(layout, index)[:count] if (end - start) * _SEPARATED_MAX >= 1 else ()
+        segment = Segment(start % 1.0, ",".join(marks[name] for name in owners if name in marks))
+        segments.append(segment._replace(ink=SELECTED_MARK) if selected in owners else segment)
+        text = f"nodes with a {terms.replica}" if count > 1 else f"first {terms.replica}"
+        if segment.mark and not note:
+            note = [(segment.mark, "title"), (f" {text}", "muted")]
+    return tuple(sorted(segments)), note
 
 
 @lru_cache(maxsize=8)

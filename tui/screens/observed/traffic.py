@@ -12,8 +12,9 @@ from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
+from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
 from tui.screens.observed.table import Cell, Column, paint_table
-from tui.screens.panels.ring_state import node_labels
+from tui.screens.panels.ring_state import LABEL_WIDTH, node_labels
 from tui.status.state.system import engine_info
 from tui.view.format import counted, short_number, size
 from tui.view.text_width import clip
@@ -71,7 +72,7 @@ def paint_links_panel(
     )
     if not shown:
         return
-    labels = node_labels(_linked_node_names(scene), max(6, (inner.width - 44) // 2))
+    labels = node_labels(_linked_node_names(scene), min(LABEL_WIDTH, max(6, inner.width // 4)))
     x = paint_table(frame, inner, [
         Column("link", [(f"{labels[k.source]} → {labels[k.target]}", "title") for k in shown]),
         Column(hints, [(f"{k.hints:,}" if k.hints else "", "warn") for k in shown], True),
@@ -87,8 +88,8 @@ def paint_links_panel(
             frame.text(x, y, SETS[scene.glyphs].bar * cells, "accent")
 
 
-def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> Box:
-    """Draw the table of links, and return the box that remains for the cluster diagram.
+def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
+    """Draw the table of links, beside the cluster picture if that has something to show.
 
     If there is enough room, also draw a matrix for each traffic metric.
     """
@@ -105,11 +106,10 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> Box:
         for index, (title, cell) in enumerate(figures):
             box, matrices = matrices.split_left(matrices.width // (len(figures) - index))
             _paint_traffic_matrix(frame, scene, box, title, cell)
-    picture, table = body.split_left(
-        min(2 * body.height + 4, body.width - 64) * (body.width >= 100)
-    )
-    paint_links_panel(frame, scene, table, None)
-    return picture
+    if body.width >= 100 and is_picture_informative(scene):
+        picture, body = body.split_left(min(2 * body.height + 4, body.width - 64))
+        paint_cluster_panel(frame, scene, picture)
+    paint_links_panel(frame, scene, body, None)
 
 
 def _paint_traffic_matrix(

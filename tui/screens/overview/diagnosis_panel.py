@@ -1,7 +1,7 @@
 """The Diagnosis panel: the full text of each problem, with its cause and the next step.
 
 On the Overview it takes the place of the Messages panel if the source traces no messages, or if an
-inspected cluster needs an operator. The remaining rows list the details that each node reports.
+inspected cluster needs an operator. The remaining rows list groups, rings and each node's details.
 """
 
 from __future__ import annotations
@@ -14,20 +14,28 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.draw.frame import Frame, HitTarget, Jump, StyledText
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.observed.picture import is_picture_informative, ring_status, shown_availability
 from tui.screens.panels.links import finding_target
 from tui.screens.panels.members_table import node_details
 from tui.screens.panels.parts import filtered_nodes
+from tui.screens.panels.ring_state import short_labels
 from tui.screens.panels.wrapping import wrap
 from tui.status.health.checks import MEMBER_STATES
 from tui.status.health.findings import findings
 from tui.status.state.agreement import agreement
-from tui.status.state.observed import skipped_text
+from tui.status.state.observed import (
+    count_of,
+    group_agreement_text,
+    ring_name,
+    shown_ring,
+    skipped_text,
+)
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import remedies
-from tui.view.format import abbreviate_name, abbreviate_names, capitalized, counted
+from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
 
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
@@ -58,8 +66,13 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
 
 
 def diagnosis_panel_height(scene: Scene, width: int) -> int:
-    """Return the height that a panel of the given width needs to show every problem in full."""
-    return len([*_rows(scene, _ordered_alarms(scene), max(10, width - 4))]) + 2
+    """Return the height that a panel of the given width needs to show every problem in full, and
+    the groups and rings.
+    """
+    room = max(10, width - 4)
+    return (
+        max(1, len([*_rows(scene, _ordered_alarms(scene), room), *_subject_rows(scene, room)])) + 2
+    )
 
 
 def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> list[Finding]:
@@ -104,7 +117,8 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
         return
     rows = _fit_whole_paragraphs(rows, content.height)
     if engine_info(scene.view) is not None and hidden <= 0:
-        rows += [_DiagnosisRow([], Jump("home"))] if rows and hidden < -3 else []
+        rows += _subject_rows(scene, width)
+        rows += [_DiagnosisRow([], Jump("home"))] if 0 < len(rows) < content.height - 3 else []
         rows += _node_detail_rows(scene, content.width, content.height - len(rows))
     for y, row in enumerate(rows[: content.height], content.y):
         frame.runs(content.x, y, row.text)
@@ -191,6 +205,30 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Diagnosi
             )
 
 
+def _subject_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
+    """Yield a row for each kind of group, such as Horde's registries, and one for the shown ring."""
+    glyphs, groups = SETS[scene.glyphs], scene.view.observed.groups
+
+    def row(subjects: list[str], state: str, role: str, target: Jump) -> _DiagnosisRow:
+        subject = first_fitting(subjects, width - len(state) - 2) or subjects[-1]
+        return _DiagnosisRow([(fit(subject, width), ""), (first_fitting([f"  {state}"], width - len(subject)), role)], target)  # fmt: skip
+
+    for kind in dict.fromkeys(group.kind for group in groups):
+        same = [group for group in groups if group.kind == kind]
+        worst = max(same, key=lambda group: len(group.opinions))
+        mark, role = (glyphs.yes, "good") if len(worst.opinions) == 1 else (glyphs.differs, "warn")
+        more = f" +{len(same) - 1}" * (len(same) > 1)
+        state = f"{mark} {group_agreement_text(worst)}"
+        yield row([f"{kind} {worst.name}{more}", kind], state, role, Jump("matrix"))
+    ring = shown_ring(scene.view, scene.now, scene.ring)
+    if ring is not None and not is_picture_informative(scene):
+        layout, terms = ring.layout, ring.layout.terms
+        name = f"{capitalized(terms.ring)} {ring_name(scene.view, ring, scene.ring)}"
+        shape = f"{count_of(len(layout.ends), terms.range)} × {count_of(layout.replicas, terms.replica)}"
+        states, role = ring_status(scene, ring, shown_availability(scene, layout))
+        yield row([f"{name}, {shape}", name], states[0], role, Jump("ring"))
+
+
 def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_DiagnosisRow]:
     """Yield rows with the details that nodes report, starting with the selected node.
 
@@ -202,9 +240,9 @@ def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Diagno
     nodes = sorted(filtered_nodes(scene), key=lambda node: node.name != scene.selected)[
         : max(0, height)
     ]
-    short = abbreviate_names(scene.view.nodes, width // 5)
+    labels = short_labels(scene)
     for node in nodes:
-        lead = f"{short.get(node.name, abbreviate_name(node.name, width // 2))}  "
+        lead = f"{abbreviate_name(labels[node.name], width // 2)}  "
         lines = [""]
         for detail in node_details(scene, node):
             longer = f"{lines[-1]}, {detail}" if lines[-1] else detail

@@ -28,6 +28,7 @@ from tui.screens.panels.members_table import (
     summarize_members,
 )
 from tui.screens.panels.parts import filtered_nodes, hidden, paint_master_mark
+from tui.screens.panels.ring_state import LABEL_WIDTH
 from tui.status.state.agreement import is_live
 from tui.status.state.observed import NOT_INSPECTED, is_adapter_detached
 from tui.status.state.system import engine_info
@@ -45,8 +46,7 @@ def membership_panel_height(scene: Scene, width: int) -> int:
 
 
 def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    # Short names leave room for the details that the owners of a named ring report.
-    members = summarize_members(scene, max(4, box.width // (7 if scene.view.observed.rings else 5)))
+    members = summarize_members(scene, max(4, min(LABEL_WIDTH, box.width // 3)))
     names = [node.name for node in filtered_nodes(scene)]
     one_row_each = len(names) <= box.height - 2
     as_table = box.width >= TABLE_MIN_WIDTH and len(names) <= box.height - 3
@@ -57,7 +57,7 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
         "Membership",
         tab="matrix",
         subtitle=hidden(len(names), len(members.states))
-        or ("as seen by each node" if as_table and len(names) > 1 else ""),
+        or ("a row is one node's view" if as_table and len(names) > 1 else ""),
         status=status,
         status_role=role,
         legend=_guarantee_legend(scene, box.width),
@@ -130,13 +130,18 @@ def _agreement(members: Members, name: NodeId) -> str:
     return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
-def _node_note_and_colour(members: Members, name: NodeId) -> tuple[str, str]:
+def _node_note_and_colour(members: Members, name: NodeId, width: int) -> tuple[str, str]:
     """Return a short note about a node, and the note's colour role. The note is shown when the row
     is too narrow for the node's history chart.
     """
     node = members.scene.view.nodes[name]
     if text := _agreement(members, name):
         return text, members.states[name].role
+    sides = members.membership.network_groups
+    if any(name in side for side in sides):
+        others = [members.labels[other] for side in sides if name not in side for other in side]
+        texts = f"cut off from {' '.join(others)}", f"cut off from {len(others)}", "cut off"
+        return first_fitting(texts, width), "bad"
     if is_live(node, members.scene.now) and (hints := hint_count(node)):
         return counted(hints, "hint"), "warn"
     return "", ""
@@ -160,7 +165,7 @@ def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
     rows = list(enumerate(names, box.y))
     x = max(_paint_name_and_state(frame, members, name, box.x, y) for y, name in rows) + 2
     figures = [_compact_value_cell(members, name) for name in names]
-    notes = [_node_note_and_colour(members, name) for name in names]
+    notes = [_node_note_and_colour(members, name, box.right - x) for name in names]
     width = max(text_width(text) for text, _ in figures)
     if width and x + width + 1 + max(text_width(text) for text, _ in notes) <= box.right:
         for (y, _), (text, role) in zip(rows, figures, strict=True):
@@ -178,6 +183,13 @@ def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
 def _paint_problems_and_grid(
     frame: Frame, members: Members, box: Box, names: Sequence[NodeId]
 ) -> None:
+    sides = members.membership.network_groups[: box.height // 2]
+    for y, side in enumerate(sides, box.y):
+        texts = " ".join(members.labels[name] for name in side), counted(len(side), "node")
+        frame.text(
+            box.x, y, first_fitting([f"one side: {text}" for text in texts], box.width), "bad"
+        )
+    box = box.split_top(len(sides))[1]
     problems = [name for name in names if not members.states[name].healthy]
     problems.sort(key=lambda name: members.states[name].word == "left")
     listed = problems[: box.height // 2]

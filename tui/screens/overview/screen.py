@@ -19,7 +19,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.events.screen import paint_events_panel
 from tui.screens.messages.sequence_panel import paint_messages_panel
-from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
@@ -44,6 +44,7 @@ _MESSAGES_LARGE_ROWS: Final = 23
 """Rows that the Messages panel needs to show each label above its arrow."""
 _EVENTS_ROWS: Final = 5
 _LINKS_MIN_ROWS: Final = 5
+_LINKS_WIDTH: Final = 50
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -60,12 +61,31 @@ def arrange_panels(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
     if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
         body, recovery = body.split_bottom(5 if body.height >= 26 else 4)
         panels.append((paint_recovery_panel, recovery))
+    if not is_picture_informative(scene):
+        return panels + _arrange_without_picture(scene, body)
     # A cell is twice as high as wide, so a round ring needs two columns per row.
     ring_width = min(2 * body.height + 4, body.width * 49 // 100, body.width - _COLUMN_MIN_WIDTH)
     if ring_width >= _RING_MIN.width and body.height >= _RING_MIN.height:
         ring, body = body.split_left(ring_width)
         panels.append((paint_cluster_panel, ring))
     return panels + _arrange_column(scene, body)
+
+
+def _arrange_without_picture(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
+    """Lay out the Overview of an external system whose ring has nothing to show. The diagnosis gets
+    the ring's space, and the traffic and the events get the rows that it doesn't need.
+    """
+    rows = max(_MEMBERSHIP_MIN_ROWS, body.height * 2 // 5)
+    membership, rest = body.split_top(min(membership_panel_height(scene, body.width), rows))
+    if rest.height < _EVENTS_ROWS:
+        return [(paint_membership_panel, body)]
+    spare = rest.height - diagnosis_panel_height(scene, rest.width)
+    diagnosis, events = rest.split_bottom(spare if spare >= _EVENTS_ROWS else 0)
+    panels = [(paint_membership_panel, membership), (paint_diagnosis_panel, diagnosis)]
+    if events.height and scene.view.observed.links and events.width >= 2 * _LINKS_WIDTH:
+        links, events = events.split_left(events.width // 2)
+        panels.append((paint_links_panel, links))
+    return [*panels, (paint_events_panel, events)] if events.height else panels
 
 
 def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]:
@@ -101,10 +121,11 @@ def _arrange_traffic_panels(
     """Lay out the panels below the Membership panel, for an external system that reports its
     traffic.
 
-    If there is a problem or a skipped check, the diagnosis panel takes precedence over the other
-    panels.
+    If there is a problem, a skipped check or a group to name, the diagnosis panel takes precedence
+    over the other panels.
     """
-    needs_room = has_alarms or bool(scene.view.observed.skipped_checks)
+    observed = scene.view.observed
+    needs_room = has_alarms or bool(observed.skipped_checks or observed.groups)
     if not roomy:
         return [(paint_diagnosis_panel if needs_room else paint_links_panel, box)]
     most = box.height * 2 // 5 if needs_room else box.height - _EVENTS_ROWS

@@ -1,4 +1,4 @@
-"""The cluster picture: the ring's partitions by health, the nodes, the followed key and its messages.
+"""The cluster picture: the ring's partitions and their owners, the nodes, the followed key and its messages.
 
 This module decides what the picture shows, and `tui.draw.cluster_drawing` draws it. A cluster without
 a ring is drawn as its members, with a line from each follower to its master or between connected peers.
@@ -21,23 +21,25 @@ from tui.draw.cluster_drawing import (
     RingMarker,
     draw_cluster,
 )
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, Ink, StyledText
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
 from tui.draw.panel import Box, first_fitting, paint_panel
-from tui.draw.ring_band import Arc, Weight, legend_swatch
+from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, mark_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.followed import shown_arrows, trace_replay_progress
 from tui.screens.panels.ring_state import (
+    LABEL_WIDTH,
     RingState,
     fallback_nodes,
     followed_key_location,
     has_masters,
     master_term,
-    node_labels,
+    owner_marks,
     ring_state,
+    short_labels,
     shorten,
 )
 from tui.status.details.key_detail import key_in_facts
@@ -47,13 +49,15 @@ from tui.status.state.placement import (
     Health,
     Location,
     RingHealth,
+    RingMove,
     master_ranges,
     partitions_by_node,
+    recent_move,
     ring_health,
     slot_range,
 )
 from tui.status.state.system import engine_info
-from tui.view.format import counted, share_of_keys, short_number, slot_percent
+from tui.view.format import counted, joined, share_of_keys, short_number, slot_percent
 from tui.view.memo import IdentityCache
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
@@ -69,6 +73,8 @@ _ARCHITECTURES: Final = {
     "failover": "a master with failover",
     "majority": "a master elected by majority",
 }
+SELECTED_MARK: Final = Ink("selection", bold=True)
+_ELSEWHERE: Final = "elsewhere"
 _ORDINALS: Final = ("1st", "2nd", "3rd")
 _TAG_WIDTHS: Final = range(24, 8, -1)
 """The columns to which a key is shortened. The narrowest box with a text has room for the last."""
@@ -101,6 +107,12 @@ class ClusterSummary(NamedTuple):
     status_role: str
     arcs: tuple[Arc, ...] = ()
     entries: tuple[LegendEntry, ...] = ()
+    segments: tuple[Segment, ...] = ()
+    shares: tuple[tuple[NodeId, str], ...] = ()
+    move: RingMove | None = None
+    """The recent change of the ring that is highlighted."""
+    marks_legend: StyledText | None = None
+    """The legend entry that explains the marks of the segments."""
 
 
 def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | None = "ring") -> None:
@@ -108,7 +120,7 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     replayed.
     """
     summary, location = summarise(scene), followed_key_location(scene)
-    entries, arrows = legend(scene, summary, location), _arrows(scene)
+    entries, arrows = legend(scene, summary, location, box), _arrows(scene)
     story = scene.story_selection.pictured or trace_replay_progress(scene)[0]
     if (
         location is not None
@@ -158,19 +170,18 @@ def paint_picture(
     arrows: tuple[Arrow, ...] = (),
     numbered: bool = False,
 ) -> None:
-    """Draw the picture of the cluster without a border. If `numbered` is set, the partitions and
-    the replicas of the key are labelled with numbers.
+    """Draw the picture of the cluster without a border. If `numbered` is set, the replicas of the
+    key are labelled with their ranks.
     """
     if box.width < DRAWING_MIN[0] or box.height < DRAWING_MIN[1] or min(box.x, box.y) < 0:
         return
     state = ring_state(scene)
     ring = state.table if state.has_ring else None
-    labels = node_labels(tuple(state.states), max(5, box.width // (7 if ring else 4)))
+    labels = picture_labels(scene, box)
     nodes = node_boxes(scene, state, labels, location, numbered=numbered)
-    scale: tuple[str, ...] = ()
-    if ring is not None and numbered and box.height >= 20:
-        count = ring.slots or ring.partitions
-        scale = ("0", str(count // 2), str(count - 1))
+    for name, share in summary.shares:
+        is_new = summary.move is not None and name in summary.move.joined
+        nodes[name] = nodes[name]._replace(share=share, is_new=is_new)
     drawing = ClusterDiagram(
         sides=tuple(tuple(nodes[name] for name in side) for side in drawing_sides(state)),
         arcs=summary.arcs,
@@ -178,7 +189,7 @@ def paint_picture(
         pin=_pin(ring, location, box) if ring is not None and location is not None else None,
         links=_connected_node_pairs(scene, state),
         arrows=arrows,
-        scale=scale,
+        segments=summary.segments,
         glyphs=scene.glyphs,
         colour=scene.colour,
     )
@@ -200,27 +211,47 @@ def summarise(scene: Scene) -> ClusterSummary:
         return _summarise_members(scene, state)
     ring = state.table
     health = ring_health(scene.view, ring, state.membership)
+    # In a split, each side removes the other, which is not a rebalancing of the cluster.
+    move = None if state.membership.network_groups else recent_move(scene.view, ring, scene.now)
     choices = scene.selected, scene.colour, scene.glyphs
-    return _SUMMARIES.of((ring, health), choices, lambda: _summarise_ring(scene, ring, health))
+    return _SUMMARIES.of(
+        (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
+    )
 
 
-def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> ClusterSummary:
-    owned = partitions_by_node(ring).get(scene.selected) if scene.selected else None
+def _summarise_ring(
+    scene: Scene, ring: RingTable, health: RingHealth, move: RingMove | None
+) -> ClusterSummary:
+    by_node = partitions_by_node(ring)
+    owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
     entries = _health_legend_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status(scene, ring, health)
+    shares = {
+        name: f"{slot_percent(ring, len(own))}%" if ring.slots else f"{len(own)}/{ring.partitions}"
+        for name, own in by_node.items()
+    }
+    if move is not None:
+        arcs, _ = partition_arcs(health.partitions, move.partitions, shaped, "accent")
+        shares = {name: f"{change:+}" if change else "±0" for name, change in move.changes.items()}
+        total = f"{move.replicas} of {sum(map(len, by_node.values()))}"
+        moved = f"{total} replicas moved", f"moved ({total} replicas)"
+        rest = (entry for entry in entries[1:] if entry.partitions)
+        entries = (LegendEntry(Arc("accent"), len(move.partitions), *moved), *rest)
+        if role != "bad":
+            status, role = _move_status(move), "accent"
     if lit and owned is not None and scene.selected is not None:
         name = shorten(scene.selected, 12)
         if role == "good":
             count = f"{len(owned)} of {ring.partitions}"
             share = share_of_keys(ring, len(owned)) if ring.slots else count
             status, role = [f"{name} holds {share}"], "title"
-        others = _arc(Health.FULL, False, shaped, muted=role == "title")
+        others = _arc(Health.FULL, False, shaped, calm=role == "title")
         rest = ring.partitions - len(owned)
         entries = (
             LegendEntry(Arc("selection"), len(owned), f"on {name}", f"have a replica on {name}"),
-            LegendEntry(others, rest, "elsewhere", "do not"),
+            LegendEntry(others, rest, _ELSEWHERE, "do not"),
             *(entry for entry in entries[1:] if entry.partitions),
         )
     if ring.slots:
@@ -228,36 +259,86 @@ def _summarise_ring(scene: Scene, ring: RingTable, health: RingHealth) -> Cluste
     else:
         partitions = counted(ring.partitions, "partition")
         subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
-    return ClusterSummary("Ring", subtitles, status, role, arcs, entries)
+    segments, note = _segments(ring, scene.selected, move)
+    return ClusterSummary(
+        "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
+    )
 
 
-def _arc(health: Health, highlighted: bool | None, use_shapes: bool, *, muted: bool = False) -> Arc:
+def _move_status(move: RingMove) -> list[str]:
+    changes = (move.joined, "joined"), (move.left, "removed")
+    return [", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)]
+
+
+def _segments(
+    ring: RingTable, selected: NodeId | None, move: RingMove | None
+) -> tuple[tuple[Segment, ...], StyledText | None]:
+    """Return the segments of the band, and the legend entry for their marks. Each partition is a
+    segment with the mark of its first replica. With masters, each master's range is a segment.
+    """
+    if ring.led:
+        ranges = master_ranges(ring)
+        starts = [each.start for each in ranges] if len(ranges) <= _RANGES_MAX else []
+        return tuple(Segment(start / ring.partitions) for start in starts), None
+    marks, segments = owner_marks(ring.members), list[Segment]()
+    note: StyledText | None = None
+    for partition, owners in enumerate(ring.owners):
+        first = ring.members[owners[0]]
+        segment = Segment(partition / ring.partitions, marks.get(first, ""))
+        if move is not None and partition in move.new_first:
+            segment = segment._replace(ink=Ink("accent", bold=True))
+            note = [(segment.mark, "accent"), (" new first replica", "muted")]
+        elif move is None and first == selected:
+            segment = segment._replace(ink=SELECTED_MARK)
+        note = note or [
+            (segment.mark, "title"),
+            (f" first replica is {shorten(first, 12)}", "muted"),
+        ]
+        segments.append(segment)
+    return tuple(segments), note
+
+
+def _arc(
+    health: Health,
+    highlighted: bool | None,
+    use_shapes: bool,
+    *,
+    calm: bool = False,
+    light: str = "selection",
+) -> Arc:
     """Return the drawing style of a partition. `highlighted` is None unless a node's partitions are
     highlighted.
 
-    Highlighting never hides a problem, because an unhealthy partition keeps its colour.
+    Highlighting never hides a problem, because an unhealthy partition keeps its colour. A healthy
+    one gets the colour `light`. Unless the ring is `calm`, the other partitions are drawn thinner.
     """
     role, weight = _ROLES[health], _WEIGHTS[health] if use_shapes else "full"
     if highlighted is None:
         return Arc(role, weight, health)
     if highlighted:
-        return Arc(role if health else "selection", weight, health)
-    if muted:
-        return Arc("border", "line" if use_shapes else "full")
+        return Arc(role if health else light, weight, health)
+    if calm:
+        return Arc(role, "line" if use_shapes else "full")
     return Arc(role, "line" if use_shapes and health < Health.CRITICAL else "half", health)
 
 
 def partition_arcs(
-    partitions: tuple[Health, ...], owned: frozenset[int] | None, use_shapes: bool
+    partitions: tuple[Health, ...],
+    owned: frozenset[int] | None,
+    use_shapes: bool,
+    light: str = "selection",
 ) -> tuple[tuple[Arc, ...], bool]:
-    """Return the drawing style of each partition, and whether the selected node's partitions are
+    """Return the drawing style of each partition, and whether the partitions in `owned` are
     highlighted.
     """
     unhealthy = {partition for partition, health in enumerate(partitions) if health}
     # The partitions of the only node that is down already stand out.
     if owned is None or (unhealthy and owned == unhealthy):
         return tuple(_arc(health, None, use_shapes) for health in partitions), False
-    arcs = (_arc(h, p in owned, use_shapes, muted=not unhealthy) for p, h in enumerate(partitions))
+    arcs = (
+        _arc(h, p in owned, use_shapes, calm=not unhealthy, light=light)
+        for p, h in enumerate(partitions)
+    )
     return tuple(arcs), True
 
 
@@ -350,14 +431,18 @@ def ring_conflict_legend(scene: Scene) -> list[StyledText]:
     return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
 
 
-def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> list[StyledText]:
-    """Return the entries for the bottom border, most important first."""
+def legend(
+    scene: Scene, summary: ClusterSummary, location: Location | None, box: Box
+) -> list[StyledText]:
+    """Return the entries for the bottom border of the panel in `box`, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
+    marks = marks_legend(summary, box.inset(1, 1))
     entries = ring_conflict_legend(scene) + [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
-        if entry.partitions
+        if entry.partitions and not (marks and entry.short == _ELSEWHERE)
     ]
+    entries += marks
     line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
         entries.append([(glyphs.crown, "title"), (f" {master_term(scene)}", "muted")])
@@ -371,6 +456,12 @@ def legend(scene: Scene, summary: ClusterSummary, location: Location | None) -> 
     if location is not None and location.key:
         entries.append([(KEY_MARK, "accent"), (f" key “{shorten(location.key, 16)}”", "muted")])
     return entries
+
+
+def marks_legend(summary: ClusterSummary, picture: Box) -> list[StyledText]:
+    """Return the legend entry for the marks of the segments, if a picture of that size has them."""
+    shown = mark_boxes(picture.width, picture.height, summary.segments)
+    return [summary.marks_legend] if shown and summary.marks_legend else []
 
 
 def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
@@ -395,6 +486,12 @@ def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
 
 
 # --- the nodes ------------------------------------------------------------------------------------------
+
+
+def picture_labels(scene: Scene, box: Box) -> dict[str, str]:
+    """Return the usual labels of the nodes, or shorter ones if the picture is crowded."""
+    crowded = len(scene.view.nodes) > box.width // 8
+    return short_labels(scene, max(6, box.width // 7) if crowded else LABEL_WIDTH)
 
 
 def drawing_sides(state: RingState) -> list[list[NodeId]]:

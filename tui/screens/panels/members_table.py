@@ -1,11 +1,12 @@
 """The table of the Membership panel: one row per node.
 
     node  state    1 2 3 4 5  replicas  hints  ops/s
-    n3    ✕ dead   ✕ ✕ · ✕ ✕        35      –  ▂▂▂▃▂▂       –
+    n2    ● alive  ● · ✕ ● ●        35     12  ▂▂▂▃▂▂      80
 
-The numbered columns show the row's node as each other node sees it. The other columns are added in
-order of importance while they fit, and only if the cluster reports their figure. The remaining width
-shows a history (operations, or who acted as master) or the details that an external system reports.
+The numbered columns show what the row's node believes about each other node, as on the Members tab.
+The other columns are added in order of importance while they fit, and only if the cluster reports
+their figure. The remaining width shows a history (operations, or who acted as master) or the details
+that an external system reports.
 """
 
 from __future__ import annotations
@@ -144,8 +145,8 @@ class _Column(NamedTuple):
 
 
 @lru_cache(maxsize=8)
-def _observer_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, ...]:
-    """Return a heading of at most three columns for each node's view.
+def _subject_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, ...]:
+    """Return a heading of at most three columns for each node.
 
     If `named` is true, a heading is the node's short name if all names have one. Otherwise it is
     the number in the node's name or, if the names have no distinct numbers, the node's position.
@@ -164,11 +165,11 @@ def _observer_headings(names: tuple[NodeId, ...], *, named: bool) -> tuple[str, 
 def _views(headings: tuple[str, ...], indent: str, members: Members, node: NodeView) -> StyledText:
     glyphs, membership = SETS[members.scene.glyphs], members.membership
     marks: StyledText = [(indent, "")] if indent else []
-    for heading, (name, observer) in zip(headings, members.scene.view.nodes.items(), strict=True):
-        belief = observer.beliefs.get(node.name)
-        if name == node.name or has_left(observer, membership):
+    for heading, (name, subject) in zip(headings, members.scene.view.nodes.items(), strict=True):
+        belief = node.beliefs.get(name)
+        if name == node.name or has_left(subject, membership):
             mark = "·", "faint"
-        elif name not in membership.observers:
+        elif node.name not in membership.observers:
             mark = "–", "faint"
         elif belief is None:
             mark = glyphs.joining, "joining"
@@ -231,9 +232,9 @@ def _applicable_columns(members: Members, width: int) -> Iterator[_Column]:
     view = members.scene.view
     count, kind = len(view.nodes), architecture_of(view)
     is_external, room = engine_info(view) is not None, max(14, width // 3)
-    headings = _observer_headings(tuple(view.nodes), named=is_external) if count <= room else ()
+    headings = _subject_headings(tuple(view.nodes), named=is_external) if count <= room else ()
     if count > 1 and headings and len(title := " ".join(headings)) < room:
-        lead = "seen by " * is_external
+        lead = "sees " * is_external
         yield _Column(lead + title, partial(_views, headings, " " * len(lead)), "matrix", False)
     elif count > 1:
         yield _Column("seen alive by", _seen_alive_by_cell, "matrix")

@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection
 from functools import lru_cache
+from os.path import commonprefix
+from string import digits
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
@@ -32,6 +35,10 @@ _CONDITIONS: Final[dict[StateName, Condition]] = {
     "removed": "down",
     "left": "down",
 }
+LABEL_WIDTH: Final = 11
+"""Columns of a node's label in pictures and in tables that have other columns."""
+_MARKED_NODES_MAX: Final = 9
+_MARK: Final = re.compile(r"\d+|\w")
 _UNKNOWN: Final = NodeState("silent", 0, 0)
 
 
@@ -143,6 +150,29 @@ def node_labels(names: tuple[NodeId, ...], width: int) -> dict[str, str]:
     abbreviations exist.
     """
     return abbreviate_names(names, width) or {name: name for name in names}
+
+
+def short_labels(scene: Scene, width: int = LABEL_WIDTH) -> dict[str, str]:
+    """Return the labels by which all panels of a screen name the nodes. A panel passes a smaller
+    `width` only if these labels don't fit.
+    """
+    names = tuple(dict.fromkeys((*scene.view.nodes, *ring_state(scene).states)))
+    return node_labels(names, min(width, LABEL_WIDTH))
+
+
+@lru_cache(maxsize=8)
+def owner_marks(names: tuple[NodeId, ...]) -> dict[NodeId, str]:
+    """Return the number or letter that stands for each node beside the ring, such as "4" for n4.
+    The result is empty if there are too many nodes, or if their names have no such short part.
+    """
+    if not 1 < len(names) <= _MARKED_NODES_MAX:
+        return {}
+    labels = list(node_labels(names, LABEL_WIDTH).values())
+    for start in (len(commonprefix(labels).rstrip(digits)), len(commonprefix(labels))):  # noqa: RUF071
+        marks = [match[0] for label in labels if (match := _MARK.match(label, start))]
+        if len({*marks}) == len(names) and max(map(len, marks)) <= 2:
+            return dict(zip(names, marks, strict=True))
+    return {}
 
 
 def shorten(text: str, width: int) -> str:

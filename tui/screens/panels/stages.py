@@ -107,13 +107,6 @@ _TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTexts]] = {
         "Another node has replaced {node} as leader. The stage ends when every live node follows it."),
 }
 # fmt: on
-SHORT_TITLES: Final[dict[StageName, str]] = {
-    "hints": "Hints",
-    "rebuilt": "Rebuild",
-    "trees clean": "Repair",
-    "one view": "Agree",
-}
-"""The names of stages in a strip that is too narrow for their titles."""
 REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "hints": "hints",
     "rebuilt": "ring",

@@ -36,7 +36,6 @@ from tui.screens.observed.recovery import (
 from tui.screens.panels.forecast import Forecast, upcoming_events
 from tui.screens.panels.links import text_links
 from tui.screens.panels.stages import (
-    SHORT_TITLES,
     StageState,
     current_stage_index,
     describe_stage_wait,
@@ -232,16 +231,6 @@ def _strip_layout(
     return _distribute_stage_widths(widths, spare)
 
 
-@lru_cache(maxsize=32)
-def _lay_out_compact_stage_row(titles: tuple[str, ...], width: int) -> tuple[_StageSlot, ...]:
-    """Lay out all stages compactly, with only one column for each status symbol. The result is
-    empty if they don't fit.
-    """
-    widths = {index: len(title) + 1 for index, title in enumerate(titles)}
-    spare = width - sum(widths.values()) - (len(titles) - 1)
-    return _distribute_stage_widths(widths, spare) if spare >= 0 else ()
-
-
 def _distribute_stage_widths(widths: dict[int, int], spare_columns: int) -> tuple[_StageSlot, ...]:
     """Give the spare columns to the narrowest stages, and place the stages side by side."""
     for _ in range(spare_columns):
@@ -259,7 +248,6 @@ class _StageEntry(NamedTuple):
 
     stage: IncidentStage | RecoveryStage
     title: str
-    short: str
     state: StageState
 
 
@@ -275,7 +263,7 @@ def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -
     return [
         by_name[stage.name]
         if isinstance(stage, IncidentStage)
-        else _StageEntry(stage, stage.label, stage.label, states.get(stage.state, "later"))
+        else _StageEntry(stage, stage.label, states.get(stage.state, "later"))
         for stage in merged_stages(stages, recovery)
     ]
 
@@ -305,7 +293,7 @@ def _paint_stage_row(
     if not box.height:
         return
     entries = [
-        _StageEntry(stage, title, SHORT_TITLES.get(stage.name, title), stage_state(stage))
+        _StageEntry(stage, title, stage_state(stage))
         for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
     ]
     current = current_stage_index(stages)
@@ -320,18 +308,6 @@ def _paint_stage_row(
     # A manual stage hasn't started, but it has a mark and must stay in view.
     marked = tuple[StageState, ...]("running" if _is_manual(e) else e.state for e in entries)
     cells = _strip_layout(titles, marked, current, box.width)
-    gap = " "
-    is_cramped = recovery is not None and any(
-        marked[cell.number] != "later" and cell.width < len(titles[cell.number]) + 4
-        for cell in cells
-    )
-    if len(cells) < len(entries) or is_cramped:
-        short = tuple(entry.short for entry in entries)
-        roomy = _strip_layout(short, marked, current, box.width)
-        if len(roomy) == len(entries):
-            titles, cells = short, roomy
-        elif tight := _lay_out_compact_stage_row(short, box.width):
-            titles, cells, gap = short, tight, ""
     previous = -1
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
@@ -342,7 +318,7 @@ def _paint_stage_row(
         stage = entries[index].stage
         is_measured = isinstance(stage, RecoveryStage)
         mark = stage_state_symbol(scene, stage) if is_measured else stage_symbol(scene, stage)
-        label = f"{mark}{gap}{titles[index]}".strip().center(width)
+        label = f"{mark} {titles[index]}".strip().center(width)
         frame.text(x, box.y, label, role, bg=background, bold=state in ("finished", "running"))
         if box.height > 1:
             variants, role = (

@@ -17,7 +17,7 @@ from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
 from tui.screens.observed.recovery import paint_measured_recovery, shown_recovery
 from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, measure_claims
 from tui.screens.panels.forecast import upcoming_events
@@ -71,7 +71,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
     paint_incident_panel(frame, scene, strip, incident, tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
-    if body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS:
+    is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
+    if is_large and is_picture_informative(scene):
         left, right = rest.split_left(rest.width - 70)
         picture, measured = right.split_bottom(max(11, right.height - 34))
         paint_cluster_panel(frame, scene, picture)

@@ -19,6 +19,7 @@ from tui.screens.observed.ring_screen import paint_rings
 from tui.screens.panels.cluster_picture import (
     ClusterSummary,
     legend,
+    marks_legend,
     paint_border,
     paint_picture,
     paint_ring_panel,
@@ -110,9 +111,11 @@ def _paint_ring(frame: Frame, scene: Scene, box: Box, location: Location | None)
     """
     summary = summarise(scene)
     counted = bool(summary.entries) and box.height >= _TALL
-    entries = ring_conflict_legend(scene) if counted else legend(scene, summary, location)
-    paint_border(frame, box, summary, entries, None)
     picture, counts = box.inset(1, 1).split_bottom(_COUNT_ROWS if counted else 0)
+    entries = ring_conflict_legend(scene) + marks_legend(summary, picture)
+    paint_border(
+        frame, box, summary, entries if counted else legend(scene, summary, location, box), None
+    )
     paint_picture(frame, scene, picture, summary, location, numbered=True)
     _paint_partition_counts(frame, scene, counts.inset(1, 0), summary)
 

@@ -1,8 +1,9 @@
-"""The health of each partition, and the nodes that store a key."""
+"""The health of each partition, the partitions that a ring change moves, and the nodes that store a key."""
 
 from __future__ import annotations
 
 from binascii import crc_hqx
+from collections import Counter
 from enum import IntEnum
 from itertools import groupby
 from typing import Final, NamedTuple
@@ -15,6 +16,9 @@ from tui.status.state.coverage import serves, serving_members_by_side, side_with
 from tui.status.state.system import engine_info, traits_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
+
+MOVE_SHOWN_US: Final = 8_000_000
+"""How long the partitions that a join or a removal moves are highlighted."""
 
 
 class Health(IntEnum):
@@ -95,6 +99,59 @@ def _group_partitions_by_owner(
         for owner in owners[:owners_max]:
             owned[owner].append(partition)
     return dict(zip(ring.members, map(frozenset, owned), strict=True))
+
+
+class RingMove(NamedTuple):
+    """The difference between two rings with different members."""
+
+    joined: tuple[NodeId, ...]
+    left: tuple[NodeId, ...]
+    partitions: frozenset[int]
+    """The partitions that have a new replica."""
+    new_first: frozenset[int]
+    """The partitions whose first replica changed."""
+    replicas: int
+    """Number of replicas that are on a new node."""
+    changes: dict[NodeId, int]
+    """The change in each member's number of replicas."""
+
+
+_MOVES: Final = IdentityCache[RingMove | None](8)
+
+
+def recent_move(view: ClusterView, ring: RingTable, now: int) -> RingMove | None:
+    """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
+    `MOVE_SHOWN_US`. A node that has just joined has another predecessor, so the commonest is used.
+    """
+    earlier = [
+        node.previous_ring
+        for node in view.nodes.values()
+        if 0 <= now - node.ring_changed_at < MOVE_SHOWN_US
+        and node.previous_ring is not None
+        and node.ring is not None
+        and node.ring.digest == ring.digest
+    ]
+    if not earlier or ring.led:
+        return None
+    votes = Counter(each.digest for each in earlier)
+    before = max(earlier, key=lambda each: (votes[each.digest], len(each.members)))
+    return _MOVES.of((before, ring), None, lambda: _compare_rings(before, ring))
+
+
+def _compare_rings(before: RingTable, after: RingTable) -> RingMove | None:
+    old, new = partitions_by_node(before), partitions_by_node(after)
+    if old.keys() == new.keys():
+        return None
+    gained = [owned.difference(old.get(name, ())) for name, owned in new.items()]
+    old_first, new_first = primary_partitions_by_node(before), primary_partitions_by_node(after)
+    return RingMove(
+        joined=tuple(name for name in new if name not in old),
+        left=tuple(name for name in old if name not in new),
+        partitions=frozenset(p for partitions in gained for p in partitions),
+        new_first=frozenset(p for n in new for p in new_first[n].difference(old_first.get(n, ()))),
+        replicas=sum(map(len, gained)),
+        changes={name: len(owned) - len(old.get(name, ())) for name, owned in new.items()},
+    )
 
 
 class MasterRange(NamedTuple):

@@ -23,20 +23,20 @@ from tui.view.model import ClusterView
 
 UNAVAILABLE_REASONS: Final[dict[ReportedFigure, str]] = {
     "ring": "{} has no ring, because its members own no partitions.",
-    "keys": "{} doesn't report a key count.",
+    "keys": "masterless doesn't read a key count from {}.",
     "copies": "{} doesn't report individual keys, so there are no replicas to compare.",
     "messages": "{} doesn't report its messages.",
-    "operations": "{} doesn't report client operations.",
-    "latencies": "{} doesn't report latencies.",
+    "operations": "masterless doesn't read client operations from {}.",
+    "latencies": "masterless doesn't read latencies from {}.",
     "hints": "{} doesn't report hints.",
     "heard": "{} doesn't report the last contact with a member.",
     "rooms": "{} doesn't report rooms.",
     "lag": "{} doesn't report event loop lag.",
-    "memory": "{} doesn't report its memory use.",
-    "network": "{} doesn't report network traffic.",
-    "disk": "{} doesn't report disk writes.",
-    "uptime": "{} doesn't report its uptime.",
-    "round trips": "{} doesn't report round-trip times.",
+    "memory": "masterless doesn't read memory use from {}.",
+    "network": "masterless doesn't read network traffic from {}.",
+    "disk": "masterless doesn't read disk writes from {}.",
+    "uptime": "masterless doesn't read the uptime from {}.",
+    "round trips": "masterless doesn't read round-trip times from {}.",
 }
 
 

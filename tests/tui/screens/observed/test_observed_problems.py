@@ -227,7 +227,7 @@ def test_an_invalid_key_has_no_owners() -> None:
 
 def test_both_matrices_name_the_nodes() -> None:
     cluster = polled(tuple(NodeId(f"c{n}@10.0.0.{n}") for n in (1, 2, 3, 5)))
-    assert "seen by c1 c2 c3 c5" in text(cluster, "home")
+    assert "sees c1 c2 c3 c5" in text(cluster, "home")
     assert "view of c1 c2 c3 c5" in text(cluster, "matrix")
 
 

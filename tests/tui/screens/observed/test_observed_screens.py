@@ -176,7 +176,7 @@ def test_status_fits_the_width_and_loses_nothing(width: int) -> None:
 
 
 def test_a_shortened_label_shows_that_it_was_shortened() -> None:
-    names = [f"shop{number}@host" for number in range(11, 14)]
+    names = ["shop11@host", "shop12@host", "store13@host"]
     assert list(abbreviate_names(names, 4).values()) == ["s…11", "s…12", "s…13"]
 
 

@@ -50,12 +50,20 @@ def forty_nodes():
     return Scene(fold(ClusterView(), lively(accuse, 40)), START + 5 * SECOND)
 
 
-def test_row_shows_how_each_other_node_sees_the_node():
-    assert "◐ ◐ ● · ◐" in row_of(draw(scene_at(SUSPECTED)), N4)
+def test_row_shows_what_one_node_believes():
+    frame = draw(scene_at(SUSPECTED))
+    assert "· ● ● ◐ ●" in row_of(frame, "n1")
+    assert "● ● · ● ●" in row_of(frame, "n3")
 
 
 def test_dead_observer_has_no_opinion():
-    assert "· ● ● – ●" in row_of(draw(scene_at(DEAD)), "n1")
+    assert "– – – · –" in row_of(draw(scene_at(DEAD)), N4)
+
+
+def test_narrow_panel_shows_a_split():
+    scene = scene_at(KILLED + 5 * SECOND, split_story)
+    assert "cut off from n3 n4 n5" in row_of(draw(scene, NARROW), "n1")
+    assert "one side: n1 n2" in "".join(draw(scene, (42, 6)).lines())
 
 
 def test_split_shows_both_sides_and_no_count_of_agreement():

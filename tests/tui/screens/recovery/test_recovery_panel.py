@@ -178,20 +178,10 @@ def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> No
 
 @pytest.mark.parametrize("width", [80, 100])
 @pytest.mark.wording
-def test_a_strip_of_80_columns_shows_all_stages_under_short_names(width: int) -> None:
-    names = [
-        "Silent",
-        "Suspect",
-        "Dead",
-        "Hints",
-        "Rebuild",
-        "Rejoin",
-        "Catch up",
-        "Repair",
-        "Agree",
-    ]
+def test_a_narrow_strip_omits_stages_instead_of_renaming_them(width: int) -> None:
     for at in (QUIET, DEAD, RECOVERED):
-        assert [chip.lstrip("✓▸– ") for chip in chips(scene_at(at), width)] == names
+        wide, narrow = (" ".join(chips(scene_at(at), each)) for each in (120, width))
+        assert {*re.findall(r"[\w-]+", narrow)} <= {*re.findall(r"[\w-]+", wide)}
     assert chips(scene_at(DEAD), width)[3].startswith("▸")
 
 

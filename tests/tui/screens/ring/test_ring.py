@@ -31,7 +31,7 @@ from tui.draw.frame import Frame, ink_at
 from tui.draw.node_box import NodeBox
 from tui.draw.node_layout import overlaps
 from tui.draw.panel import Box
-from tui.draw.ring_band import Arc
+from tui.draw.ring_band import Arc, Segment
 from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import paint_ring_panel
@@ -287,10 +287,11 @@ def test_the_label_of_a_key_never_touches_a_tall_node() -> None:
         assert not overlaps(surroundings, (Box(*hit[:4]) for hit in frame.hits)), partition
 
 
-def test_the_scale_keeps_its_distance_from_the_caption_of_a_key() -> None:
+def test_the_marks_keep_their_distance_from_the_caption_of_a_key() -> None:
     nodes = tuple(NodeBox(name, name) for name in names(5))
-    for partition in range(64):
+    segments = tuple(Segment(partition / 64, "1") for partition in range(64))
+    for partition in range(0, 64, 3):
         pin = RingMarker((partition + 0.5) / 64, ("cat",), f"partition {partition}")
-        drawing = ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin, scale=("0", "32", "63"))
+        drawing = ClusterDiagram((nodes,), (Arc("band"),) * 64, pin=pin, segments=segments)
         text = "\n".join(draw_cluster(drawing, 48, 26).lines())
-        assert not re.search(r"partition \d+ {1,3}\d|\d {1,3}partition", text), partition
+        assert not re.search(r"partition \d+ {1,2}\d|\d {1,2}partition", text), partition

@@ -1,0 +1,152 @@
+"""Tests that the ring shows who owns each partition, and what a ring change moves."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from math import atan2, tau
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import Fact, RingChanged
+from cluster.values.members import NodeId
+from tests.tui.narrator import names, table
+from tests.tui.observed_cluster import NAMES, ObservedCluster, even_layout
+from tests.tui.screens.ring_scenes import cluster_of
+from tests.tui.story import QUIET, SECOND, story
+from tui.draw.frame import Frame, ink_at
+from tui.draw.panel import Box
+from tui.fold.nodes import apply_ring_change
+from tui.scene import Scene
+from tui.screens.observed.picture import paint_cluster_panel
+from tui.screens.panels.ring_state import owner_marks
+from tui.screens.registry import paint_screen
+from tui.view.model import NodeView
+
+FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
+
+
+def panel(scene: Scene, width: int = 58, height: int = 27) -> Frame:
+    """Draw the picture without the marker of a key."""
+    frame = Frame(width, height)
+    paint_cluster_panel(frame, replace(scene, followed_key=""), Box(0, 0, width, height))
+    return frame
+
+
+def marks(frame: Frame) -> list[tuple[str, str]]:
+    """Return the text and the colour of each number outside the band, clockwise from the top."""
+    found: list[tuple[float, str, str]] = []
+    for y, line in enumerate(frame.lines()[1:-1], 1):
+        band = [match.start() for match in re.finditer("[⠁-⣿]", line)] or [frame.width]
+        for match in re.finditer(r"[\d,]+", line):
+            if not band[0] < match.start() < band[-1]:
+                x = (match.start() + match.end() - frame.width) / 2
+                turn = atan2(x, frame.height - 2 * y - 1) % tau
+                found.append((turn, match[0], ink_at(frame.inks[y][match.start()]).fg))
+    return [(text, role) for _, text, role in sorted(found)]
+
+
+def band_roles(frame: Frame) -> Counter[str]:
+    cells = (
+        cell
+        for row in zip(frame.chars[:-1], frame.inks, strict=False)
+        for cell in zip(*row, strict=True)
+    )
+    return Counter(ink_at(ink).fg for char, ink in cells if "⠀" < char <= "⣿")
+
+
+def switch(node: NodeView, count: int, at: int) -> NodeView:
+    """Return a node after it has switched to a ring of `count` nodes."""
+    fact: Fact = replace(story()[0], at=at)
+    changed = next(each.payload for each in story() if isinstance(each.payload, RingChanged))
+    node = apply_ring_change(node, fact, replace(changed, ring=table(tuple(names(count)))))
+    return replace(node, filling=0, filling_partitions=())
+
+
+def after_join() -> Scene:
+    scene = cluster_of(6)
+    nodes = {
+        name: switch(replace(node, ring=FIVE, started_at=0, ring_changed_at=0), 6, QUIET)
+        for name, node in scene.view.nodes.items()
+    }
+    return replace(scene, view=replace(scene.view, nodes=nodes))
+
+
+@pytest.mark.parametrize("size", [(58, 27), (94, 46)])
+def test_each_partition_has_the_number_of_its_first_replica(size: tuple[int, int]) -> None:
+    frame = panel(replace(cluster_of(5), selected=NodeId("n2")), *size)
+    first = [FIVE.members[owners[0]][1:] for owners in FIVE.owners]
+    assert marks(frame) == [(n, "selection" if n == "2" else "faint") for n in first]
+    assert set(band_roles(frame)) == {"selection", "band"}
+
+
+@pytest.mark.parametrize(("nodes", "size"), [(5, (38, 17)), (13, (58, 27))])
+def test_numbers_are_dropped_before_shares(nodes: int, size: tuple[int, int]) -> None:
+    text, ring = (
+        "\n".join(panel(cluster_of(nodes), *size).lines()[1:-1]),
+        table(tuple(names(nodes))),
+    )
+    shares = [sum(index in owners for owners in ring.owners) for index in range(nodes)]
+    assert sorted(map(int, re.findall(r"(\d+)/64", text))) == sorted(shares)
+    assert not re.search(r" \d ", text)
+
+
+def test_join_highlights_the_moved_partitions_for_a_while() -> None:
+    scene = after_join()
+    frame = panel(scene)
+    text, pairs = "\n".join(frame.lines()), list(zip(FIVE.owners, SIX.owners, strict=True))
+    moved = [len({*new} - {*old}) for old, new in pairs]
+    assert "n6 joined" in text
+    assert f"{sum(moved)} of 192 replicas moved" in text
+    changes = [sum((i in new) - (i in old) for old, new in pairs) for i in range(6)]
+    assert sorted(map(int, re.findall(r"[+-]\d+", text))) == sorted(changes)
+    assert [role == "accent" for _, role in marks(frame)] == [
+        old[0] != new[0] for old, new in pairs
+    ]
+    roles = band_roles(frame)
+    assert roles["accent"] / roles.total() == pytest.approx(sum(map(bool, moved)) / 64, abs=0.05)
+    assert "accent" not in band_roles(panel(replace(scene, now=QUIET + 9 * SECOND)))
+
+
+def test_ring_changes_in_quick_succession_count_as_one() -> None:
+    node = NodeView(NodeId("n1"), started_at=SECOND, ring=table(tuple(names(1))))
+    node = switch(switch(node, 3, 2 * SECOND), 5, 3 * SECOND)
+    assert node.previous_ring is None  # The cluster is starting.
+    assert switch(switch(node, 6, 9 * SECOND), 7, 10 * SECOND).previous_ring == FIVE
+
+
+@pytest.mark.parametrize(
+    ("members", "expected"),
+    [
+        ("n2 n10", "2 10"),
+        ("r27001 r27002", "1 2"),
+        ("depot@10.77.0.1 depot@10.77.0.2", "1 2"),
+        ("alpha@h beta@h", "a b"),
+        ("alpha aorta beta", ""),
+    ],
+)
+def test_owner_marks(members: str, expected: str) -> None:
+    assert [*owner_marks(tuple(map(NodeId, members.split()))).values()] == expected.split()
+
+
+def test_external_ring_with_few_ranges_names_their_owners() -> None:
+    cluster = ObservedCluster()
+    cluster.rings = {"orders": even_layout(NAMES)}
+    cluster.poll(2)
+    owners = [",".join(str((i + k) % 4 + 1) for k in range(3)) for i in range(8)]
+    assert [text for text, _ in marks(panel(cluster.scene()))] == owners
+
+
+@pytest.mark.parametrize("size", [(80, 24), (120, 36)])
+def test_ring_with_nothing_to_show_gives_way_to_the_diagnosis(size: tuple[int, int]) -> None:
+    cluster = ObservedCluster([NodeId(f"depot@10.77.0.{number}") for number in (1, 2, 3)])
+    cluster.rings = {"orders": even_layout(cluster.names)}
+    cluster.poll(2)
+    for screen in ("home", "flow", "rooms", "key", "plots"):
+        text = "\n".join(paint_screen(screen, cluster.scene(), *size).lines())
+        assert "⣿" not in text, screen
+        assert not re.search(r"\w…[\d.]", text), screen
+    text = "\n".join(paint_screen("home", cluster.scene(), *size).lines())
+    assert "Horde registry Shop.Registry" in text
+    assert "Database orders, 8 shards × 3 copies" in text
