@@ -35,7 +35,7 @@ StatementCode = Literal[
     # Membership
     "nodes-starting", "nodes-not-back", "nodes-agree", "nodes-answering", "lone-node", "node-silent",
     "views-agreeing", "news-spreading", "accusations", "links-cut", "split-sides", "split-service",
-    "no-arbiter", "secrets-differ", "node-draining", "clock-skew",
+    "no-arbiter", "secrets-differ", "node-draining", "clock-skew", "nodes-serve",
     # Failures
     "node-failed", "node-dead", "several-failed", "failure-detection", "node-replaced",
     "node-removed", "node-returning", "node-back", "node-recovered", "node-gone-again",

@@ -212,7 +212,7 @@ class ObservedRing(Struct, frozen=True, array_like=True):
     """
 
     names: tuple[str, ...]
-    """The first few names, in alphabetical order."""
+    """The first few names in alphabetical order, with the system's own rings last."""
     count: int
     """Number of rings, which can exceed the number of names."""
     opinions: tuple[RingOpinion, ...]

@@ -251,7 +251,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         lambda: status_with(DEAD, N4, window_fails=REFUSES),
         ["To bring n4 back, restart it with the same data directory"],
     ),
-    "status-wait": (restart_wait, ["n1 is still copying 7 partitions."]),
+    "status-wait": (restart_wait, ["In progress: the transfer of 7 partitions to n1."]),
     "kv-put": (lambda: write_notes("put", 2), ["stored as a sibling"]),
     "kv-delete": (lambda: write_notes("delete", 1), ["was not deleted"]),
     "requests": (

@@ -29,6 +29,7 @@ OBJECT_NAMES = {
     "stages": "stage", "milestones": "milestone", "skipped_checks": "skipped check", "groups": "group",
     "rings": "named ring", "traffic": "link", "named_processes": "named process",
     "recoveries": "recovery", "measured_stages": "measured stage", "restarts": "restart",
+    "unverified": "skipped check", "without": "prediction", "failures": "failure", "addresses": "address",
 }  # fmt: skip
 """The name of the object type in each field that contains objects."""
 

@@ -8,6 +8,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from cluster.facts import Fact
+from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import (
     GroupView,
@@ -105,7 +106,17 @@ class ObservedCluster:
             }
             silent = dict.fromkeys(self.down, "connection refused")
             telling = EngineInfo("Sample", STEP_US, suspects=False, traits=self.traits)
-            facts += self._differ.diff(Poll(self.at, STEP_US, rows, silent, telling, **self.fields))
+            facts += self._differ.diff(
+                Poll(
+                    self.at,
+                    STEP_US,
+                    rows,
+                    silent,
+                    telling,
+                    evidence=Evidence((*rows, *silent), service=""),
+                    **self.fields,
+                )
+            )
         self.facts += facts
         self.view = fold(self.view, facts)
         return facts

@@ -66,7 +66,9 @@ def inspect(
             return _inspect_from(seed, token, context)
         except RequestError as error:
             errors.append(error)
-    raise min(errors, key=lambda error: error.kind == "unreachable")
+    worst = min(errors, key=lambda error: error.kind == "unreachable")
+    worst.args = ("; ".join(dict.fromkeys(map(str, (worst, *errors)))),)
+    raise worst
 
 
 def _inspect_from(seed: str, token: str, tls: bool | SSLContext) -> Status:
@@ -107,4 +109,7 @@ def _inspect_external(url: str) -> Status:
         return Status(result.view, result.at)
     if result.failure is None:
         raise RequestError(f"no response from {without_secrets(url)}", "unreachable")
-    raise RequestError(result.error, _KIND_OF_POLL_ERROR.get(result.failure.kind, "unreachable"))
+    details = dict.fromkeys((result.error, *(error.detail for _, error in result.by_address)))
+    raise RequestError(
+        "; ".join(details), _KIND_OF_POLL_ERROR.get(result.failure.kind, "unreachable")
+    )

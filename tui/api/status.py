@@ -6,8 +6,9 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from tui.cli.text.json_text import to_json
 from tui.cli.text.status import status_text
-from tui.cli.text.status_report import status
-from tui.status.health.findings import findings
+from tui.cli.text.status_report import PredictionStatus, prediction, status
+from tui.status.health.findings import assess_health, findings
+from tui.status.state.observed import skipped_text
 from tui.view.model import ClusterView
 
 
@@ -27,6 +28,36 @@ class Status:
     def healthy(self) -> bool:
         """Whether the cluster is healthy. This is true if the `status` command would exit with 0."""
         return self._report.fine
+
+    @property
+    def verified(self) -> bool:
+        """Whether everything could be checked. `status --strict` exits with 0 only if this property
+        and `healthy` are both true.
+        """
+        return self._report.verified
+
+    @property
+    def unverified(self) -> tuple[str, ...]:
+        """Descriptions of the things that couldn't be checked."""
+        return tuple(map(skipped_text, assess_health(self.view, self.at).unverified))
+
+    @property
+    def single_points_of_failure(self) -> tuple[str, ...]:
+        """The names of the nodes whose failure alone would make something fail."""
+        return tuple(self._report.single_points_of_failure)
+
+    @property
+    def operations(self) -> tuple[str, ...]:
+        """Descriptions of the operations in progress, such as transfers."""
+        return tuple(self._report.operations)
+
+    def without(self, *nodes: str) -> PredictionStatus:
+        """Predict what would fail if the nodes stopped, like `status --without`.
+
+        The result has the fields of `without` in the JSON document. Its `outcome` is "safe", "fails"
+        or "unknown". Raises ValueError if a node is unknown or the system isn't supported.
+        """
+        return prediction(self.view, self.at, nodes)
 
     @property
     def verdict(self) -> str:

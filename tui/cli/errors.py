@@ -48,6 +48,22 @@ class CommandError(Exception):
         super().__init__(message)
         self.code = code
         self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
+        self.by_address: dict[str, CommandError] = {}
+        """The error of each address that was tried, if no node could be read."""
+
+
+def with_address_errors(error: CommandError, by_address: dict[str, CommandError]) -> CommandError:
+    """Return `error` with the result of each address. The message lists them if there are several."""
+    if len(by_address) > 1:
+        lines = [
+            text if at in (text := str(each)) else f"{at}: {text}"
+            for at, each in by_address.items()
+        ]
+        lines += [] if any(str(error) in line for line in lines) else [str(error)]
+        heading = f"none of the {len(by_address)} addresses can be read:"
+        error = CommandError("\n  ".join([heading, *lines]), error.code, error.kind)
+    error.by_address = by_address
+    return error
 
 
 class NoAnswerError(CommandError):

@@ -17,6 +17,7 @@ from tui.cli.errors import (
     CommandErrorKind,
     NoAnswerError,
     NotANodeError,
+    with_address_errors,
 )
 from tui.cli.output import warn
 from tui.terminal import can_draw
@@ -299,7 +300,11 @@ def _require_nodes(address: str, result: PollResult) -> None:
     kinds: dict[str, CommandErrorKind] = {"refused": "connection-refused", "timeout": "hangs"}
     kind = kinds.get(result.failure.kind) if result.failure is not None else None
     message = result.error or f"no node responded at {without_secrets(address)}"
-    raise CommandError(message, EXIT_UNREACHABLE, kind)
+    by_address = {
+        at: CommandError(error.detail, EXIT_UNREACHABLE, kinds.get(error.kind))
+        for at, error in result.by_address
+    }
+    raise with_address_errors(CommandError(message, EXIT_UNREACHABLE, kind), by_address)
 
 
 async def watch_external(address: str, on_view: Any) -> int:
@@ -351,25 +356,22 @@ class FailoverAddresses:
     def poll(self, query: Callable[[str], Found]) -> Found | CommandError:
         """Call `query` with each address until a node responds, and return its result.
 
-        The address that responded is tried first next time. If no node responds, the first error is
-        returned.
+        The address that responded is tried first next time. If no node responds, an error with the
+        result of each address is returned.
         """
-        first_error: CommandError | None = None
+        errors: dict[str, CommandError] = {}
         for address in self._addresses:
             try:
                 result = query(address)
             except CommandError as error:
                 if error.code != EXIT_UNREACHABLE:
                     raise
-                first_error = first_error or error
+                errors[address] = error
                 continue
             self._addresses.remove(address)
             self._addresses.insert(0, address)
             return result
-        assert first_error is not None, (
-            "the list always contains the address that the user specified"
-        )
-        return first_error
+        return with_address_errors(errors[self._addresses[0]], errors)
 
 
 def retry_request(address: str, *request: Any) -> tuple[int, dict[str, str], bytes]:

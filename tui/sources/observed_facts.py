@@ -34,6 +34,7 @@ from cluster.values.observed import (
     PeerTraffic,
     RingLayout,
     RingOpinion,
+    SystemTraits,
 )
 from tui.engines.poll import Poll, PolledNode
 from tui.sources.recovery_tracker import RecoveryTracker, down_nodes
@@ -107,7 +108,9 @@ class ObservedStateDiffer:
         ring_inputs = down, [(row.name, row.rings) for row in rows if row.rings]
         if ring_inputs != self._ring_inputs:
             self._ring_inputs = ring_inputs
-            current.append(_merge_ring_reports([row for row in rows if row.rings], down))
+            traits = (poll.engine_info and poll.engine_info.traits) or SystemTraits()
+            reports = [row for row in rows if row.rings]
+            current.append(_merge_ring_reports(reports, down, traits.internal_prefixes))
         links = self._meter.measure(rows, poll.at)
         if poll.at - self._traffic_at >= RATE_WINDOW_US:
             current.append(TrafficObserved(links))
@@ -179,7 +182,9 @@ def _merge_group_reports(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]
     return tuple(sorted(groups, key=lambda group: len(group.opinions) == 1)[:GROUPS_MAX])
 
 
-def _merge_ring_reports(reports: list[PolledNode], down: Collection[NodeId]) -> RingsObserved:
+def _merge_ring_reports(
+    reports: list[PolledNode], down: Collection[NodeId], internal: tuple[str, ...] = ()
+) -> RingsObserved:
     # Equal layouts become one object, so that the names can be grouped by identity.
     canonical: dict[RingLayout, RingLayout] = {}
     by_id: dict[int, RingLayout] = {}
@@ -188,7 +193,10 @@ def _merge_ring_reports(reports: list[PolledNode], down: Collection[NodeId]) -> 
             safe = sanitize_ring_layout(layout)
             by_id[identity] = canonical.setdefault(safe, safe)
     names_by_layouts: dict[tuple[RingLayout | None, ...], list[str]] = {}
-    names = sorted({name for row in reports for name in row.rings})
+    names = sorted(
+        {name for row in reports for name in row.rings},
+        key=lambda name: (name.startswith(internal), name),
+    )
     for name in names:
         layouts = tuple(by_id.get(id(row.rings.get(name))) for row in reports)
         names_by_layouts.setdefault(layouts, []).append(name)

@@ -73,6 +73,8 @@ class RoomView(Struct, frozen=True):
     """The downtime during the last handoff, or -1 if there was no handoff."""
     trail: tuple[Fact, ...] = ()
     """The last `TRAIL_MAX` facts about the room, oldest first and without checkpoints."""
+    keep: str = ""
+    """The room's durability mode, or an empty string if no snapshot has reported it."""
 
 
 RoomMoveKind = Literal["handoff", "death", "merge"]

@@ -7,6 +7,7 @@ from typing import Final, Literal
 from msgspec.structs import replace
 
 from cluster.facts import Fact, Payload, ProcessObserved, RoomCounted, RoomExited, RoomStarted
+from cluster.values.evidence import Evidence
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from cluster.values.rooms import Token
 from cluster.values.snapshot import EngineInfo
@@ -116,7 +117,10 @@ class BeamOutputParser:
         for name, fault in self._faults.items():
             self._update_detection_time(name, fault, running, at_us)
         engine_info = EngineInfo("Erlang", POLL_INTERVAL_US, (), suspects=False)
-        return self._differ.diff(Poll(at_us, POLL_INTERVAL_US, rows, silent, engine_info))
+        evidence = Evidence((*rows, *silent), service="")
+        return self._differ.diff(
+            Poll(at_us, POLL_INTERVAL_US, rows, silent, engine_info, evidence=evidence)
+        )
 
     def _update_detection_time(
         self, name: NodeId, fault: str, running: dict[NodeId, ConnectedNodes], at_us: int

@@ -69,7 +69,7 @@ def test_large_simulation_samples_some_nodes_and_counts_all() -> None:
 @pytest.mark.wording
 def test_wording_of_a_sampled_world() -> None:
     healthy, view, _ = watch_a_large_world()
-    assert "120 of 120 nodes agree on membership" in verdict(healthy, healthy.at).text
+    assert "120 nodes serve reads and writes" in verdict(healthy, healthy.at).text
     for size in ((120, 36), (80, 24), (200, 60)):
         matrix = "\n".join(paint_matrix(Scene(view=view, now=view.at), *size).lines())
         assert "per column" in matrix

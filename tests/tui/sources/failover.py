@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.analysis.incidents.model import Incident
+from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo, FollowedMaster, RingTable
 from tui.engines.errors import PollErrorKind
@@ -62,7 +63,9 @@ class Story:
         }
         away = {} if M1 in rows else {M1: "no answer"}
         failures: dict[NodeId, PollErrorKind] = dict.fromkeys(away, self.failure)
-        poll = Poll(self.at, 100_000, rows, away, TELLING, failures=failures)
+        poll = Poll(
+            self.at, 100_000, rows, away, TELLING, failures=failures, evidence=Evidence(NAMES)
+        )
         self.view = fold(self.view, self.teller.diff(poll))
 
     @property

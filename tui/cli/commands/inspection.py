@@ -46,7 +46,8 @@ STATUS_ENDS: Final = """\
 The exit status is 0 if the cluster is healthy, and 3 if no node responds. It is 1 if the cluster needs
 attention: data was lost, reads or writes are failing, replicas are missing, the nodes disagree about
 membership, or a member is suspect, dead or removed without having left gracefully. With --json, the
-`reasons` field lists the problems.
+`reasons` field lists the problems. If no problem was found but something couldn't be checked, the first
+line starts with "Unverified", and the exit status is 0 unless you specify --strict.
 """
 
 
@@ -84,7 +85,17 @@ def add(commands: Commands) -> None:
         "--wait",
         type=parse_seconds,
         metavar="SECONDS",
-        help="Wait up to SECONDS until it is safe to stop the next node in a rolling restart",
+        help="Wait up to SECONDS until the cluster has recovered and no operation is in progress, as between the steps of a rolling restart",
+    )
+    polling.add_argument(
+        "--without",
+        type=_node_names,
+        action="extend",
+        metavar="NODE[,NODE]",
+        help="Show what would fail if these nodes stopped, and exit with 1 unless nothing would",
+    )
+    command.add_argument(
+        "--strict", action="store_true", help="Also exit with 1 if anything is unverified"
     )
     command.epilog = STATUS_ENDS
 
@@ -114,6 +125,13 @@ def add(commands: Commands) -> None:
     )
     add_address(command, json=True)
     command.epilog = INCIDENTS_END
+
+
+def _node_names(text: str) -> list[str]:
+    names = [name.strip() for name in text.split(",")]
+    if not all(names):
+        raise argparse.ArgumentTypeError("expected node names that are separated by commas")
+    return names
 
 
 def inspect(args: argparse.Namespace) -> int:
@@ -147,13 +165,17 @@ def inspect(args: argparse.Namespace) -> int:
 
 
 def status(args: argparse.Namespace) -> int:
+    if args.strict and args.watch:
+        raise CommandError("--strict cannot be used with --watch, which doesn't exit", EXIT_USAGE)
     try:
         return _report_status(args)
     except CommandError as error:
         if args.json and error.code == EXIT_UNREACHABLE:
             from tui.cli.text.json_text import to_json
             from tui.cli.text.status_report import unreachable_status
+            from tui.engines.registry import without_secrets
 
+            error.by_address = error.by_address or {without_secrets(args.address): error}
             show(to_json(unreachable_status(error)))
         raise
 
@@ -161,7 +183,7 @@ def status(args: argparse.Namespace) -> int:
 def _report_status(args: argparse.Namespace) -> int:
     from cluster.runtime.clock import now as clock
     from tui.cli.text.json_text import to_json
-    from tui.cli.text.status import StatusWatch, status_text, summary_lines
+    from tui.cli.text.status import StatusWatch, summary_lines
     from tui.cli.text.status_report import Status, unreachable_status
     from tui.cli.text.status_report import status as build_status
 
@@ -182,10 +204,7 @@ def _report_status(args: argparse.Namespace) -> int:
         print_if_changed(build_status(view, now), now, summary_lines(view, now))
 
     if not args.watch:
-        view, now = cluster_view(args.address)
-        report, summary = build_status(view, now), summary_lines(view, now)
-        show(to_json(report) if args.json else status_text(report, output_width(), summary))
-        return EXIT_OK if report.fine else EXIT_FAILURE
+        return EXIT_OK if _print_status(args, *cluster_view(args.address)) else EXIT_FAILURE
     if "://" in args.address:  # The adapter must remember nodes between polls.
         return run_async(watch_external(args.address, on_view))
     watched = FailoverAddresses(args.address)
@@ -200,17 +219,40 @@ def _report_status(args: argparse.Namespace) -> int:
         result = watched.poll(cluster_view)
 
 
+def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> bool:
+    """Print the status, and return whether it passes the check that the options ask for."""
+    from msgspec.structs import replace
+
+    from tui.cli.text.json_text import to_json
+    from tui.cli.text.status import status_text, summary_lines
+    from tui.cli.text.status_report import prediction
+    from tui.cli.text.status_report import status as build_status
+
+    report = build_status(view, now)
+    if args.without:
+        try:
+            report = replace(report, without=prediction(view, now, args.without))
+        except ValueError as error:
+            raise CommandError(f"--without: {error}", EXIT_USAGE) from None
+    show(
+        to_json(report)
+        if args.json
+        else status_text(report, output_width(), summary_lines(view, now))
+    )
+    if report.without is not None:
+        return report.without.outcome == "safe"
+    return report.fine and (report.verified or not args.strict)
+
+
 def _wait_until_healthy(args: argparse.Namespace) -> int:
     """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
     cluster detects a stopped node only after a delay.
     """
     from time import monotonic, strftime
 
-    from tui.cli.text.json_text import to_json
-    from tui.cli.text.status import NUMBERS, status_text, summary_lines
-    from tui.cli.text.status_report import status as build_status
-    from tui.status.health.alarms import alarms
-    from tui.status.health.restarts import restart_blocker, unlisted_hints_blocker
+    from tui.cli.text.status import NUMBERS
+    from tui.status.health.findings import assess_health
+    from tui.status.health.restarts import restart_blocker, restart_warnings, unlisted_hints_blocker
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
     failed_at = 0
@@ -219,8 +261,11 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
         now = 0
         try:
             result, now = cluster_view(args.address)
-            failed_at = now if alarms(result, now) else failed_at
+            assessment = assess_health(result, now)
+            failed_at = now if assessment.alarms else failed_at
             reason = restart_blocker(result, now) or unlisted_hints_blocker(result, now, failed_at)
+            if args.strict and assessment.unverified:
+                reason = reason or f"Could not check {assessment.unverified[0].subject}."
         except CommandError as error:
             if error.code != EXIT_UNREACHABLE:
                 raise
@@ -234,8 +279,9 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
         wait_a_second()
     if isinstance(result, CommandError):
         raise result
-    report, summary = build_status(result, now), summary_lines(result, now)
-    show(to_json(report) if args.json else status_text(report, output_width(), summary))
+    _print_status(args, result, now)
+    for text in restart_warnings(result, now) if healthy_polls else ():
+        warn(f"warning: stopping a node might not be safe. {text}")
     return EXIT_OK if healthy_polls else EXIT_FAILURE
 
 

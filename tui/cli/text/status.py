@@ -9,6 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from tui.cli.text.layout import clock, fitted_table, wrapped
 from tui.cli.text.observed_report import (
     backlog_lines,
@@ -18,10 +19,11 @@ from tui.cli.text.observed_report import (
     ring_line,
     truncate_lines,
 )
-from tui.cli.text.status_report import NodeStatus, RuleStatus, Status
+from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import member_state_text
 from tui.status.health.verdict import age_text, verdict
+from tui.status.state.observed import skipped_text
 from tui.status.text.finding_text import describe
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
@@ -41,13 +43,41 @@ def status_text(report: Status, width: int | None = None, summary: Sequence[str]
     many columns. The lines in `summary`, which come from `summary_lines`, replace the verdict.
     """
     summary = summary or [report.verdict]
-    lines = wrapped(summary, width)
+    lines = wrapped([*_prediction_lines(report.without), *summary], width)
     if report.nodes:
         lines += fitted_table(_node_rows(report), width)
         lines += wrapped(
             [*_footer_lines(report), *_external_notes(report, " ".join(summary))], width
         )
     return lines
+
+
+def _prediction_lines(prediction: PredictionStatus | None) -> list[str]:
+    """Return the answer to `--without`, which precedes the cluster's current status."""
+    if prediction is None:
+        return []
+    names = joined(prediction.nodes, len(prediction.nodes))
+    heading = {
+        "safe": f"Safe: nothing would fail without {names}.",
+        "fails": f"Unsafe: without {names}, the following would fail.",
+        "unknown": f"Unverified: the effect of stopping {names} can't be predicted.",
+    }[prediction.outcome]
+    lines = [
+        f"{skipped_text(SkippedCheck(c.subject, c.reason, tuple(c.nodes)))}."
+        for c in prediction.unverified
+    ]
+    for each in prediction.failures:
+        label = (
+            "Fails already" if each.already else "Might fail" if prediction.unverified else "Fails"
+        )
+        needs = f"each range needs {counted(each.needed, 'owner')}"
+        if each.ranges is None:
+            needs = f"{len(each.remaining)} of the {counted(each.needed, 'node')} that it needs would remain"
+        lines.append(f"{label}: {each.text}; {needs}.")
+    lines += [
+        f"Interrupted until another node takes over: {each}." for each in prediction.failovers
+    ]
+    return [heading, *(f"  {line}" for line in truncate_lines(lines, "line", "status --json")), ""]
 
 
 def summary_lines(view: ClusterView, now: int) -> list[str]:
@@ -193,11 +223,7 @@ def _recovery_advice(report: Status) -> list[str]:
         if node.cut_off and node.name not in misconfigured
     ]
     if partitioned:
-        step = (
-            f"restore the network, and {'it' if len(partitioned) == 1 else 'they'} will rejoin "
-            "automatically"
-        )
-        lines.append(f"{member_state_text('cut-off', partitioned)}: {step}.")
+        lines.append(f"{member_state_text('cut-off', partitioned)}. {_split_causes(report)}")
     emptied = {NodeId(n) for r in report.reasons if r.word == "data-lost" for n in r.nodes}
     if emptied:
         lines += [
@@ -229,6 +255,18 @@ def _recovery_advice(report: Status) -> list[str]:
     return lines
 
 
+def _split_causes(report: Status) -> str:
+    """Return the likely causes of a split that no check explains, each with a way to check it."""
+    if any(node.faults for node in report.nodes):
+        return "The active faults below are the likely cause."
+    addresses = ", ".join(node.address for node in report.nodes if node.cut_off)
+    return (
+        f"The likely causes are a firewall or a broken route (test TCP and UDP to {addresses} from "
+        "another node), a wrong gossip address (compare it with the node's real address), or a "
+        "different secret (compare the files of --secret-file)."
+    )
+
+
 def _column_has_data(rows: list[list[str]], column: int) -> bool:
     return any(row[column] not in ("-", "0.0%") for row in rows[1:])
 
@@ -251,7 +289,8 @@ def diagnosis_fingerprint(report: Status) -> object:
     diagnoses = [
         (r.word, r.subcode, r.nodes, r.must_start, NUMBERS.sub("N", r.next_step)) for r in listed
     ]
-    return diagnoses, report.agree, report.fine, [(node.name, node.state) for node in report.nodes]
+    states = [(node.name, node.state) for node in report.nodes]
+    return diagnoses, report.agree, report.fine, report.verified, states
 
 
 class StatusWatch:

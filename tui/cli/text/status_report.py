@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -10,8 +10,10 @@ from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
 from cluster.api.http_client import HANGS
+from cluster.values.evidence import RequirementKind
 from cluster.values.findings import Finding, Severity
 from cluster.values.members import NodeId
+from cluster.values.observed import NodeRecovery, SkippedCheck
 from cluster.values.snapshot import ProcessRow, RunningApplication
 from tui.cli.errors import CommandError
 from tui.cli.text.observed_report import (
@@ -30,7 +32,9 @@ from tui.cli.text.observed_report import (
 from tui.status.details.next_steps import full_finding_text
 from tui.status.health.alarms import alarms
 from tui.status.health.checks import rings
-from tui.status.health.findings import findings
+from tui.status.health.evidence import shortfall_text
+from tui.status.health.findings import assess_health, findings
+from tui.status.health.restarts import predict
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import Agreement, agreement
@@ -43,6 +47,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.masters import architecture_of
+from tui.status.state.requirements import margin, shortfalls
 from tui.status.state.system import engine_info, reports
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.model import ClusterView, NodeView
@@ -209,6 +214,40 @@ class Reason(Struct, frozen=True):
     """Start time in microseconds since 1970, or 0 if it is unknown."""
 
 
+class FailureStatus(Struct, frozen=True):
+    """One thing that would fail if the nodes of `--without` stopped."""
+
+    kind: RequirementKind
+    subject: str
+    needed: int
+    remaining: list[NodeId]
+    """The usable nodes that would remain. For a ring, each range needs `needed` owners among them."""
+    ranges: int | None
+    fraction: float | None
+    already: bool
+    """Whether the subject has too few nodes even now."""
+    text: str
+
+
+class PredictionStatus(Struct, frozen=True):
+    """The result of `status --without`."""
+
+    nodes: list[NodeId]
+    outcome: Literal["safe", "fails", "unknown"]
+    failures: list[FailureStatus]
+    failovers: list[str]
+    unverified: list[SkippedCheckStatus]
+
+
+class AddressStatus(Struct, frozen=True):
+    """The reason why one address couldn't be read."""
+
+    address: str
+    word: str
+    """Stable reason code from `UNANSWERED`."""
+    text: str
+
+
 class Status(Struct, frozen=True):
     """The output of `status --json`."""
 
@@ -244,6 +283,16 @@ class Status(Struct, frozen=True):
     named_process_count: int = 0
     """Number of named processes, including those that `named_processes` leaves out."""
     recoveries: list[RecoveryStatus] = []
+    verified: bool = False
+    """Whether nodes were read, and `unverified` is empty."""
+    unverified: list[SkippedCheckStatus] = []
+    """The skipped checks, and everything else that a healthy verdict needs but wasn't verified."""
+    single_points_of_failure: list[NodeId] = []
+    operations: list[str] = []
+    """The operations in progress."""
+    without: PredictionStatus | None = None
+    addresses: list[AddressStatus] = []
+    """The result for each address, if no node could be read."""
 
 
 def status(view: ClusterView, now: int) -> Status:
@@ -265,6 +314,8 @@ def status(view: ClusterView, now: int) -> Status:
     if secret := find_secret_mismatch(view, membership, now):
         nodes = [replace(node, other_secret=node.name in secret.nodes) for node in nodes]
     alerts, observed, engine = alarms(view, now), view.observed, engine_info(view)
+    assessment = assess_health(view, now)
+    tolerance = margin(assessment.evidence)
     return Status(
         verdict=verdict(view, now).whole,
         architecture=architecture_of(view) if engine_info(view) is None else None,
@@ -279,9 +330,7 @@ def status(view: ClusterView, now: int) -> Status:
         else RingStatus(table.partitions, table.replicas, table.digest, table.slots),
         reasons=[_to_reason(view, alarm) for alarm in alerts],
         notices=[_to_reason(view, finding) for finding in findings(view, now) if not finding.alarm],
-        skipped_checks=[
-            SkippedCheckStatus(c.subject, c.reason, list(c.nodes)) for c in observed.skipped_checks
-        ],
+        skipped_checks=_check_statuses(observed.skipped_checks),
         groups=list(map(group_status, observed.groups)),
         rings=[ring_status(view, now, each) for each in observed.rings],
         ring_count=observed.ring_total,
@@ -289,8 +338,69 @@ def status(view: ClusterView, now: int) -> Status:
         hint_unit=engine.hint_unit if engine is not None else "hints",
         named_processes=process_statuses(view, now),
         named_process_count=observed.process_total,
-        recoveries=list(map(recovery_status, observed.recoveries)),
+        recoveries=[
+            recovery_status(r if alerts else _without_steps(r)) for r in observed.recoveries
+        ],
+        verified=bool(assessment.evidence.members) and not assessment.unverified,
+        unverified=_check_statuses(assessment.unverified),
+        single_points_of_failure=list(tolerance.single_points),
+        operations=list(tolerance.operations),
     )
+
+
+def _check_statuses(checks: Iterable[SkippedCheck]) -> list[SkippedCheckStatus]:
+    return [SkippedCheckStatus(c.subject, c.reason, list(c.nodes)) for c in checks]
+
+
+def _without_steps(recovery: NodeRecovery) -> NodeRecovery:
+    """Remove the stages that ask an operator to bring the node back. Only an alarm justifies them."""
+    stages = (s for s in recovery.stages if s.state != "manual" or s.after_return or s.total)
+    return replace(recovery, stages=tuple(stages))
+
+
+def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionStatus:
+    """Build the result of `status --without` for nodes that are given by name or by address.
+
+    Raises ValueError if a node is unknown, or if the system has no requirements.
+    """
+    evidence = assess_health(view, now).evidence
+    if not evidence.service:
+        raise ValueError(
+            "cannot predict the effect of a failure for this system, because the effect depends on "
+            "the application. masterless, Redis, etcd, Cassandra, CouchDB and RabbitMQ are supported."
+        )
+    members = dict.fromkeys((*view.nodes, *evidence.members))
+    known: dict[str, NodeId] = {
+        address: node.name
+        for node in view.nodes.values()
+        for address in (node.gossip, node.window)
+        if address
+    }
+    known |= {name: name for name in members}
+    stopped: list[NodeId] = []
+    for name in names:
+        if name not in known:
+            raise ValueError(f"no node is named {name!r}. The nodes are {', '.join(members)}.")
+        stopped += [known[name]] if known[name] not in stopped else []
+    outcome, failures, failovers, doubts = predict(view, now, stopped)
+    unmet = [each.requirement for each in shortfalls(evidence)]
+    rows: list[FailureStatus] = []
+    for failure in failures:
+        need, ranges, fraction = failure
+        remaining = [name for name in need.nodes if name not in stopped]
+        rows.append(
+            FailureStatus(
+                need.kind,
+                need.subject,
+                need.needed,
+                remaining,
+                ranges,
+                fraction,
+                need in unmet,
+                shortfall_text(failure),
+            )
+        )
+    return PredictionStatus(stopped, outcome, rows, failovers, _check_statuses(doubts))
 
 
 def _to_reason(view: ClusterView, finding: Finding) -> Reason:
@@ -320,7 +430,7 @@ UNANSWERED: Final = {
 
 def unreachable_status(error: CommandError) -> Status:
     """Build the output of `status --json` for the case that no node could be queried."""
-    code = error.kind if error.kind in UNANSWERED else "no-answer"
+    code = _unanswered_code(error.kind)
     return Status(
         verdict=str(error),
         architecture=None,
@@ -330,7 +440,15 @@ def unreachable_status(error: CommandError) -> Status:
         incidents=[],
         ring=None,
         reasons=[Reason(code, str(error), [], impact=str(error))],
+        addresses=[
+            AddressStatus(address, _unanswered_code(each.kind), str(each))
+            for address, each in error.by_address.items()
+        ],
     )
+
+
+def _unanswered_code(kind: str) -> str:
+    return kind if kind in UNANSWERED else "no-answer"
 
 
 def _tables_disputed(view: ClusterView, membership: Agreement, alerts: Sequence[Finding]) -> bool:

@@ -19,6 +19,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import (
     common_ring,
+    gone,
     refuses_writes,
     replicas_per_member,
 )
@@ -314,7 +315,7 @@ def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forec
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
         leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
-    due = [_removal_forecast(scene, membership, whose, gone) for whose, gone in leaving.items()]
+    due = [_removal_forecast(scene, membership, whose, each) for whose, each in leaving.items()]
     if half_gone and not membership.network_groups:
         due.append(
             (scene.now + _UNSCHEDULED_US, Forecast(MOST_BACK, "the missing replicas are rebuilt"))
@@ -409,12 +410,15 @@ def _hint_destination(
 def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeId, ...]) -> int:
     """Return how many of a node's replicas will be rebuilt on other nodes after its removal.
 
-    In a network split, `excluded` lists the nodes on the side that removes the node. If that side
-    has fewer nodes than the replication factor, the result is 0.
+    In a network split, `excluded` lists the nodes on the side that removes the node. The result is 0
+    if fewer nodes than the replication factor remain.
     """
-    ring = common_ring(scene.view.nodes, scene.now)
-    sides = agreement(scene.view, scene.now).network_groups
-    if ring is None or (sides and len(excluded) < ring.replicas):
+    ring, membership = common_ring(scene.view.nodes, scene.now), agreement(scene.view, scene.now)
+    sides = membership.network_groups
+    if ring is None:
+        return 0
+    remaining = excluded if sides else {*ring.members} - {name, *gone(scene.view, membership)}
+    if len(remaining) < ring.replicas:
         return 0
     if sides and not any(set(excluded) <= set(side) for side in sides):
         return 0

@@ -25,7 +25,7 @@ _CODES: Final[dict[ScreenName, tuple[FindingCode, ...]]] = {
         "nodes-starting", "nodes-agree", "nodes-answering", "views-agreeing", "news-spreading",
         "accusations", "links-cut", "split-sides", "split-service", "failure-detection",
         "master-agreed", "master-leads", "master-missing", "master-changed", "several-masters",
-        "followers",
+        "followers", "nodes-serve",
     ),
     "ring": (
         "owners-disagree", "move-stuck", "copies-missing", "no-spare", "too-few-owners", "slots-moving",

@@ -74,8 +74,8 @@ TERMS: Final[dict[StageName, StageTexts]] = {
         "deliver the hints when {node} returns."),
     "rebuilt": StageTexts(
         "Re-replicate", ("new replicas are built", "new replicas"),
-        "{node} has been removed from the ring. Other nodes copy its partitions from the remaining "
-        "replicas, which restores the replication factor."),
+        "{node} has been removed from the ring. If enough nodes remain, they copy its partitions from "
+        "the remaining replicas to restore the replication factor."),
     "back": StageTexts(
         "Rejoin", ("the node returns", "it returns", "returns"),
         "{node} rejoins when it runs and is reachable again. The stage ends when every live node has "

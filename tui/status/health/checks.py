@@ -495,11 +495,13 @@ def _has_agreed_master(view: ClusterView, now: int) -> bool:
 
 
 def _no_reports_alarm(view: ClusterView) -> Finding:
-    """Return the alarm for a cluster without reports, with the latest polling error as its cause."""
+    """Return the alarm for a cluster without reports, with the error of each node as its cause."""
     alarm = Finding("nobody-reports", "no node is reporting", subcode="no-reports")
-    last = max(view.nodes.values(), key=lambda node: node.silent_at, default=None)
-    if last is None or not last.poll_error:
+    failed = [node for node in view.nodes.values() if node.poll_error]
+    if not failed:
         return alarm
     steps = {"refused": "start the nodes", "auth": "check the user name and the password"}
-    step = steps.get(last.poll_failure, "check that the nodes are running and reachable")
-    return replace(alarm, cause=last.poll_error, next_step=step)
+    kind, *others = {node.poll_failure for node in failed}
+    step = (not others and steps.get(kind)) or "check that the nodes are running and reachable"
+    errors = list(dict.fromkeys(node.poll_error for node in failed))
+    return replace(alarm, cause="; ".join(errors), short_cause=errors[0], next_step=step)

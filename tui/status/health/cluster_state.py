@@ -61,7 +61,7 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
             return state
     if reported and reported[0].subcode in traits.recovering_subcodes:
         return "RECOVERING"
-    if assessment.line[0].code == "check-skipped" and not assessment.findings[0].alarm:
+    if assessment.unverified and not assessment.alarms:
         return "UNVERIFIED"
     returning = present.intersection(_RETURNING) and not assessment.gone
     return "RECOVERING" if returning and assessment.tone == "warn" else "DEGRADED"

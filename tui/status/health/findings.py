@@ -10,12 +10,22 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.node_clocks import significant_offset_us
+from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import SkippedCheck
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import MEMBER_STATES, nodes_with_minority_table, run_health_checks
+from tui.status.health.evidence import (
+    describe_service,
+    describe_single_points,
+    unmet_requirement_alarm,
+    unread_members,
+    unverified_checks,
+)
 from tui.status.health.incidents import accusations, audit_preceded_recovery
 from tui.status.health.refusals import add_refusals, success_rate_if_low
 from tui.status.health.rooms import add_room_findings
@@ -26,11 +36,18 @@ from tui.status.health.situation import (
     describe_startup,
     lacking_replicas,
 )
-from tui.status.health.statements import REPLICA_CODES, finding_key, present, statement
+from tui.status.health.statements import (
+    REPLICA_CODES,
+    finding_key,
+    is_plain_agreement,
+    present,
+    statement,
+)
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import gone, partitions_by_replica_count
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import skipped_text
+from tui.status.state.requirements import evidence_of, margin
 from tui.status.state.system import engine_info
 from tui.status.text.event_log import clock_text
 from tui.status.text.external_systems import JOIN_DATA, diverged_data
@@ -63,6 +80,9 @@ class Assessment(Struct, frozen=True):
     """Findings in `line` that can name an absent node without saying that it is absent."""
     gone: tuple[NodeId, ...]
     """The absent nodes, which every verdict must name."""
+    evidence: Evidence = Evidence(())
+    unverified: tuple[SkippedCheck, ...] = ()
+    """Everything that a healthy verdict needs, but that wasn't verified."""
 
     @property
     def alarms(self) -> tuple[Finding, ...]:
@@ -106,6 +126,10 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     alarms = run_health_checks(
         view, membership, now, requests_fail=success_rate_if_low(view, now) is not None
     )
+    evidence = evidence_of(view, now)
+    unread = unread_members(view, membership, evidence, alarms)
+    if not alarms and not unread and engine_info(view) is not None:
+        alarms = present(unmet_requirement_alarm(evidence))
     case = VerdictContext(
         view,
         now,
@@ -123,20 +147,36 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
             *line,
             statement("facts-missed", f"The dashboard missed {events}"),
         ]
+    unverified = unverified_checks(view, evidence, unread) if membership.observers else ()
     skipped = [
         statement(
             "check-skipped", skipped_text(check), skipped_text(check, brief=True), nodes=check.nodes
         )
-        for check in view.observed.skipped_checks
+        for check in (view.observed.skipped_checks if alarms else unverified)
     ]
-    # A cluster that couldn't be checked completely must not be reported as healthy.
-    line = [*skipped, *line] if tone == "good" else [*line, *skipped]
+    # The first sentence answers whether the cluster is healthy. The summary keeps what it displaces.
+    described, displaced = line, list[Finding]()
+    if skipped and not alarms:
+        line = displaced = [*skipped, *line]
+    elif skipped:
+        line = [*line, *skipped]
+    elif not alarms and not case.gone and _is_serving(tone, line, evidence):
+        line = displaced = present(
+            describe_service(view, membership, evidence),
+            *_without_agreement(line),
+            describe_single_points(evidence),
+        )
     if tone == "good" and (case.gone or alarms or skipped):
         tone = "warn"
     restated = {finding_key(finding): finding for finding in line if finding.alarm}
     case = case._replace(alarms=[restated.get(finding_key(finding), finding) for finding in alarms])
-    extra = [*_summary_only_findings(case), *skipped]
-    notices = (finding for finding in (*line, *extra, *view.troubles) if not finding.alarm)
+    extra = [
+        *(each for each in displaced if each.code != "client-rates"),
+        *_summary_only_findings(case),
+        *skipped,
+    ]
+    agreed = filter(is_plain_agreement, described)
+    notices = (each for each in (*line, *agreed, *extra, *view.troubles) if not each.alarm)
     return Assessment(
         findings=(*case.alarms, *dict.fromkeys(notices)),
         tone=tone,
@@ -145,7 +185,21 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
         extra=tuple(extra),
         unexplained=tuple(finding for finding in line if finding not in situation.line),
         gone=case.gone,
+        evidence=evidence,
+        unverified=unverified,
     )
+
+
+def _is_serving(tone: Tone, line: list[Finding], evidence: Evidence) -> bool:
+    """Return whether a cluster without alarms is stable and meets all of its requirements."""
+    is_stable = tone == "good" or (tone == "warn" and line[0].code == "nodes-agree")
+    return is_stable and bool(evidence.members) and not margin(evidence).unmet
+
+
+def _without_agreement(line: list[Finding]) -> list[Finding]:
+    """Remove the remark that the nodes agree on membership, which a serving cluster implies."""
+    news = (finding for finding in line if not is_plain_agreement(finding))
+    return [replace(each, cause="") if each.code == "nodes-agree" else each for each in news]
 
 
 def _without_replicas(line: list[Finding]) -> list[Finding]:
@@ -186,7 +240,7 @@ def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft
     if refused is None:
         return draft
     if engine_info(view) is not None:
-        is_explained = refused.subcode != "below-quorum"
+        is_explained = refused.subcode not in ("below-quorum", "requirement-unmet")
     else:
         is_starting = describe_startup(context) and not describe_absent(context)
         is_explained = (

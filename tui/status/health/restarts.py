@@ -1,23 +1,81 @@
-"""Decides whether it is safe to stop the next node in a rolling restart."""
+"""Decides whether nodes can be stopped: what would fail, and what a rolling restart waits for."""
 
 from __future__ import annotations
 
-from cluster.values.members import MemberState
+from collections.abc import Collection
+from typing import Final, Literal, NamedTuple
+
+from cluster.values.evidence import Requirement
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms
+from tui.status.health.evidence import describe_single_points, first_and_more
+from tui.status.health.findings import assess_health
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
+from tui.status.health.statements import present
 from tui.status.health.verdict import verdict
 from tui.status.health.voter_checks import awaited_founders
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
+from tui.status.state.observed import skipped_text
+from tui.status.state.requirements import Shortfall, margin, shortfalls
 from tui.status.state.system import engine_info, traits_of
-from tui.view.format import counted, duration, joined, with_verb
+from tui.status.text.finding_text import mid_sentence
+from tui.view.format import duration, joined, with_verb
 from tui.view.model import ClusterView
+
+_UNPREDICTABLE: Final = (
+    "queries-refused", "owners-disagree", "writes-refused", "data-diverges", "too-few-owners",
+    "no-master", "split", "links-missing", "unconnected", "views-differ", "nobody-reports",
+)  # fmt: skip
+"""Codes of the alarms during which enough running nodes don't guarantee that requests succeed."""
+
+
+class Prediction(NamedTuple):
+    """The effect of stopping some nodes."""
+
+    outcome: Literal["safe", "fails", "unknown"]
+    failures: list[Shortfall]
+    failovers: list[str]
+    """The subjects that would be interrupted until another node has taken over."""
+    unverified: list[SkippedCheck]
+    """The reasons why the outcome is unknown."""
+
+
+def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Prediction:
+    """Return what would fail if the `stopped` nodes stopped now."""
+    assessment = assess_health(view, now)
+    evidence, doubts = assessment.evidence, list(assessment.unverified)
+    failures = shortfalls(evidence, stopped)
+    broken = [each.requirement for each in failures]
+    failovers = [
+        r.subject for r in evidence.requirements if r.leader in stopped and r not in broken
+    ]
+    if not failures and not doubts:
+        reasons = [each.impact for each in assessment.alarms if each.code in _UNPREDICTABLE]
+        if not evidence.members:
+            reasons.append("the members are unknown")
+        elif {*evidence.members} <= {*stopped}:
+            return Prediction("fails", [Shortfall(Requirement("data", "all requests", ()))], [], [])
+        doubts = [SkippedCheck("the remaining nodes", mid_sentence(r, view.nodes)) for r in reasons]
+    outcome = "unknown" if doubts else "fails" if failures else "safe"
+    return Prediction(outcome, failures, failovers, doubts)
+
+
+def restart_warnings(view: ClusterView, now: int) -> list[str]:
+    """Return the reasons why stopping a node might be unsafe, although waiting wouldn't help."""
+    assessment = assess_health(view, now)
+    fragile = present(describe_single_points(assessment.evidence))
+    return [
+        f"{text}."
+        for text in (*(f.impact for f in fragile), *map(skipped_text, assessment.unverified))
+    ]
 
 
 def restart_blocker(view: ClusterView, now: int) -> str:
-    """Return the reason why a rolling restart must wait, or an empty string if the next node can be
-    stopped.
+    """Return the reason why a rolling restart must wait, or an empty string if there is nothing
+    to wait for.
 
     Every member must own its partitions and have all their data. `status` considers a node healthy
     while it receives partitions, because no action is needed. However, the node can't serve reads
@@ -28,23 +86,19 @@ def restart_blocker(view: ClusterView, now: int) -> str:
     """
     if any(alarm.subcode not in FIXED_BY_RESTARTS for alarm in alarms(view, now)):
         return verdict(view, now).whole
+    if operations := margin(assess_health(view, now).evidence).operations:
+        return f"In progress: {first_and_more(operations)}."
     if traits_of(view.nodes).fixed_owners and (reason := _pending_transfer_text(view)):
         return reason
     membership = agreement(view, now)
     if engine_info(view) is not None or architecture_of(view) != "masterless":
         awaited = awaited_founders(view, membership)
         return f"{with_verb(awaited, 'has', 'have')} no vote yet." if awaited else ""
-    present = [n for n in view.nodes.values() if membership.state(n.name) is not MemberState.LEFT]
-    if leaving := [n.name for n in present if n.drain is not None and not n.drain.done]:
-        return f"{with_verb(leaving, 'is', 'are')} transferring partitions to other nodes."
+    members = [n for n in view.nodes.values() if membership.state(n.name) is not MemberState.LEFT]
     ring = common_ring(view.nodes, now)
     ring_members = () if ring is None else ring.members
-    if outside := [n.name for n in present if n.drain is None and n.name not in ring_members]:
+    if outside := [n.name for n in members if n.drain is None and n.name not in ring_members]:
         return f"{with_verb(outside, 'has', 'have')} not joined the ring yet."
-    if copying := [n for n in present if n.filling]:
-        names = [n.name for n in copying]
-        partitions = counted(sum(n.filling for n in copying), "partition")
-        return f"{with_verb(names, 'is', 'are')} still copying {partitions}."
     return ""
 
 

@@ -328,7 +328,7 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
     lacking = lacking_replicas(context)
     missing = lacking.wanted - lacking.have if lacking is not None else 0
     tone: Tone = "good" if missing <= 0 else "warn" if missing == 1 else "bad"
-    return tone, present(agree, owners, _no_fault_tolerance_notice(context), rates)
+    return tone, present(agree, owners, rates)
 
 
 def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
@@ -338,17 +338,6 @@ def _unsampled_stopped_nodes(context: VerdictContext) -> list[NodeId]:
         if node.process in ("gone", "paused") and not is_node_monitored(context.view, name)
         and context.membership.state(name) is MemberState.ALIVE
     ]  # fmt: skip
-
-
-def _no_fault_tolerance_notice(context: VerdictContext) -> Finding | None:
-    """Return a notice if the cluster can't tolerate any failure, because the quorum needs every
-    node. This is expected in a two-node cluster.
-    """
-    nodes = [context.view.nodes[name] for name in context.membership.observers]
-    needed = max(max(node.read_quorum, node.write_quorum) for node in nodes)
-    if len(nodes) != needed or needed < 2 or architecture_of(context.view) != "masterless":
-        return None
-    return statement("no-failure-margin", "Any failure would break the quorum")
 
 
 def _is_latest_cluster_change(context: VerdictContext, last: Incident) -> bool:
@@ -445,8 +434,7 @@ def _describe_agreement(context: VerdictContext) -> Finding:
         return describe_master_agreement(
             context.view, context.now, context.membership
         ) or statement("nodes-agree", nodes)
-    complete = not external and sample is None and live > 1 and not context.gone
-    return statement("nodes-agree", nodes, f"{live} equal nodes, no master" if complete else "")
+    return statement("nodes-agree", nodes)
 
 
 def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:

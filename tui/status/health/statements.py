@@ -56,6 +56,11 @@ def finding_key(finding: Finding) -> tuple[object, ...]:
     return finding.code, finding.subcode, finding.nodes, finding.impact, finding.cause
 
 
+def is_plain_agreement(finding: Finding) -> bool:
+    """Return whether a finding says only that the nodes agree on membership."""
+    return (finding.code, finding.subcode) == ("nodes-agree", "")
+
+
 def present(*candidates: Finding | None) -> list[Finding]:
     """Return the candidates that are not None."""
     return [candidate for candidate in candidates if candidate is not None]

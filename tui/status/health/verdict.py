@@ -15,12 +15,19 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.status.health.causes import SHORT_NAMES_MAX
 from tui.status.health.checks import MEMBER_STATES, member_state_text
 from tui.status.health.findings import Assessment, assess_health
-from tui.status.health.statements import REPLICA_CODES, long_text, short_text, statement
+from tui.status.health.statements import (
+    REPLICA_CODES,
+    is_plain_agreement,
+    long_text,
+    short_text,
+    statement,
+)
 from tui.status.state.agreement import agreement
 from tui.status.state.system import FIRST_POLLS_US, first_poll_at, traits_of
-from tui.status.text.finding_text import describe_within_width
+from tui.status.text.finding_text import describe_within_width, mid_sentence
 from tui.view.format import NAME, FindingSpan, StatusLine, duration, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -48,6 +55,13 @@ _ALWAYS_SHORT: Final = (
     "node-recovered", "recovery-progress", "split-sides", *REPLICA_CODES,
 )  # fmt: skip
 """Codes of the findings whose details the dashboard's panels show."""
+_NEWS: Final = (
+    "nodes-agree", "node-back", "node-recovered", "node-removed", "false-alarm", "began-empty",
+    "partitions-copying",
+)  # fmt: skip
+"""Codes of the findings that precede the statement of health on the dashboard, whose badge already
+shows the state.
+"""
 _WIDE_ONLY: Final = (("no-arbiter", ""), ("followers", ""))
 """Codes and subcodes of the findings that the short verdict leaves out."""
 _ROOM_NEWS: Final = (
@@ -130,9 +144,11 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
     parts = [_main_part(view, now, first, form), *(_render(view, now, f, form) for f in others)]
     after_first = replace(assessment, lead=max(1, assessment.lead))
     parts = _fit(parts, after_first, form, assessment.unexplained)
+    parts = _with_failed_names(view, now, assessment, parts, form)
     extra = [
         part if part.finding.alarm else _render(view, now, part.finding, form)
         for part in _extra_summary_parts(view, now, assessment, parts)
+        if part.finding.code not in _OMITTED
     ]
     if rates and assessment.tone == "good":
         extra += [_render(view, now, f, form) for f in assessment.line if f.code == "client-rates"]
@@ -145,17 +161,39 @@ def _dashboard_findings(assessment: Assessment) -> list[Finding]:
     problem.
     """
     line = [finding for finding in assessment.line if finding.code not in _OMITTED]
+    if line and line[0].code == "nodes-serve":
+        line.sort(key=lambda finding: finding.code not in _NEWS)
     if assessment.tone != "good":
-        line = [
-            finding for finding in line if (finding.code, finding.subcode) != ("nodes-agree", "")
-        ] or line
+        routine = [f for f in line if f.code == "nodes-serve" or is_plain_agreement(f)]
+        line = [finding for finding in line if finding not in routine] or line
         line.sort(key=lambda finding: finding.code in _LAST)
     return line or [assessment.line[0]]
 
 
+def _with_failed_names(
+    view: ClusterView, now: int, assessment: Assessment, parts: list[_Part], form: _Format
+) -> list[_Part]:
+    """Return the parts of a status line that names a failed node. If there was no room for the
+    name, the leading message is shortened, or follows the name.
+    """
+    first, observers = parts[0].finding, agreement(view, now).observers
+    silent = [n for n in first.nodes if first.alarm and n in view.nodes and n not in observers]
+    names = assessment.gone or silent
+    if not 0 < len(names) <= SHORT_NAMES_MAX or any(part.named & {*names} for part in parts):
+        return parts
+    text = f"{with_verb(names, 'is', 'are')} {'down' if assessment.gone else 'silent'}"
+    reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
+    room = form.width - text_width(reminder.text) - len(form.separator)
+    main = _main_part(view, now, first, form._replace(width=room))
+    if main.named & {*names} and text_width(main.text) <= form.width:
+        return [main]
+    return [main, reminder] if text_width(main.text) <= room else [reminder, main]
+
+
 def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
     """Format the leading message of the status line, using the longest wording that fits."""
-    forms = [] if finding.code in _ALWAYS_SHORT else [form._replace(brief=False)]
+    is_short = finding.code in _ALWAYS_SHORT or finding.subcode == "tolerant"
+    forms = [] if is_short else [form._replace(brief=False)]
     parts = [_render(view, now, finding, variant) for variant in (*forms, form)]
     bare = [
         _Part(finding, f"{text}{form.end}", complete=False)
@@ -216,6 +254,8 @@ def _line(view: ClusterView, now: int, assessment: Assessment, form: _Format) ->
         for finding in assessment.line
         if not (form.brief and (finding.code, finding.subcode) in _WIDE_ONLY)
     ]
+    if parts and (label := _label(assessment)):
+        parts[0] = parts[0]._replace(text=f"{label}: {mid_sentence(parts[0].text, view.nodes)}")
     shown = _fit(parts, assessment, form, assessment.unexplained)
     replicas = [part for part in parts if part.finding.code in REPLICA_CODES]
     rooms = [part for part in parts if part.finding.code in _ROOM_NEWS]
@@ -232,9 +272,20 @@ def _line(view: ClusterView, now: int, assessment: Assessment, form: _Format) ->
     return _fit([*short_main, *replicas, *short_rooms, *others], assessment, form)
 
 
+def _label(assessment: Assessment) -> str:
+    """Return the word that starts the verdict of a cluster without alarms, or an empty string."""
+    if assessment.alarms:
+        return ""
+    if assessment.unverified:
+        return "Unverified"
+    return (
+        "Healthy" if assessment.tone == "good" and assessment.line[0].code == "nodes-serve" else ""
+    )
+
+
 def _without_detail(part: _Part, form: _Format) -> _Part:
     finding = part.finding
-    if finding.alarm:
+    if finding.alarm or finding.code in ("nodes-serve", "check-skipped"):
         return part
     text = (form.brief and finding.short) or finding.impact
     return _Part(finding, f"{text}{form.end}", complete=False)

@@ -57,11 +57,11 @@ def percent(fraction: float, digits: int = 0) -> str:
 def skipped_text(check: SkippedCheck, *, brief: bool = False) -> str:
     """Describe a check that couldn't be performed.
 
-    If `brief` is true, the affected nodes and the reason are omitted.
+    If `brief` is true, the reason is omitted.
     """
     text = f"Could not check {check.subject}"
     where = f" on {joined(check.nodes)}" if check.nodes else ""
-    return text if brief else f"{text}{where}: {check.reason}"
+    return f"{text}{where}" if brief else f"{text}{where}: {check.reason}"
 
 
 def is_adapter_detached(view: ClusterView) -> bool:

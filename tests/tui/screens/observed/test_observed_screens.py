@@ -140,7 +140,9 @@ def test_a_skipped_check_is_not_reported_as_health() -> None:
     cluster.fields["skipped_checks"] = (SkippedCheck("the alarms", "permission denied", (B,)),)
     cluster.poll()
     report = status(cluster.view, cluster.at)
-    assert report.verdict.startswith(f"Could not check the alarms on {B}: permission denied.")
+    assert report.verdict.startswith(
+        f"Unverified: could not check the alarms on {B}: permission denied."
+    )
     assert (report.fine, report.skipped_checks[0].nodes) == (True, [B])
     assert cluster_state(cluster.view, cluster.at) == "UNVERIFIED"
     cluster.down = {D}

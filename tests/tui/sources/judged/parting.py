@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.values.evidence import Evidence
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.erlang.adapter import RECOVERY_NOTES
@@ -49,7 +50,9 @@ class Parting:
                 )
                 for name in NAMES
             }
-            looked = Poll(self.at, 250_000, rows, {}, TELLING)
+            looked = Poll(
+                self.at, 250_000, rows, {}, TELLING, evidence=Evidence(tuple(rows), service="")
+            )
             self.view = fold(self.view, self.teller.diff(looked))
         return Scene(self.view, self.at)
 

@@ -14,7 +14,7 @@ def test_unpolled_members_are_not_reported_as_starting() -> None:
     watch = Watch()
     first = watch.look(NAMES[0]).verdict
     assert watch.fine
-    assert first.tone == "good"
+    assert (first.tone, first.spans[0].finding.code) == ("warn", "check-skipped")
     assert watch.look(NAMES[0], seconds=30).verdict == first
 
 
@@ -24,7 +24,7 @@ def test_member_that_stops_responding_is_not_reported_as_starting() -> None:
     watch.look(*NAMES[:2], silent={LOST: "closed"})
     assert not watch.view.nodes[LOST].connected
     assert not watch.refusals
-    assert watch.verdict.text.startswith(LOST)
+    assert watch.verdict.spans[0].finding.nodes == (LOST,)
 
 
 def test_refused_connection_is_an_alarm_before_peers_notice() -> None:

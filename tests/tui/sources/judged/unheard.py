@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.facts import ProcessObserved
+from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.cli.text.status_report import status
@@ -51,7 +52,15 @@ class Watch:
             }
             failures = silent or {}
             messages = dict.fromkeys(failures, "no response")
-            looked = Poll(self.at, 250_000, rows, messages, self.telling, failures=failures)
+            looked = Poll(
+                self.at,
+                250_000,
+                rows,
+                messages,
+                self.telling,
+                failures=failures,
+                evidence=Evidence(NAMES, service=""),
+            )
             facts = self.teller.diff(looked)
             self.view = fold(self.view, facts)
             self.refusals = [
@@ -85,6 +94,13 @@ def lone_node() -> Watch:
     """Return the state after one poll of an Erlang node that has no peers."""
     watch = Watch(SUSPECTLESS)
     row = PolledNode(NAMES[0], {NAMES[0]: PolledState(MemberState.ALIVE)})
-    poll = Poll(watch.at, 250_000, {NAMES[0]: row}, {}, SUSPECTLESS)
+    poll = Poll(
+        watch.at,
+        250_000,
+        {NAMES[0]: row},
+        {},
+        SUSPECTLESS,
+        evidence=Evidence(NAMES[:1], service=""),
+    )
     watch.view = fold(watch.view, watch.teller.diff(poll))
     return watch

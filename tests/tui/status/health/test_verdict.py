@@ -26,7 +26,7 @@ from tests.tui.story import (
     view_at,
 )
 from tui.fold.fold import fold
-from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, verdict
+from tui.status.health.verdict import SHORT_MAX, TEXT_MAX, brief_verdict, verdict
 from tui.view.format import StatusLine
 from tui.view.model import ClusterView
 
@@ -63,7 +63,7 @@ def test_within_returns_the_longest_form_that_fits() -> None:
 
 def test_recovery_is_unaudited_until_writes_are_read_back() -> None:
     before = view_at(KILLED + 10 * SECOND)
-    assert shown(verdict(before, KILLED + 10 * SECOND))[0] == "node-recovered/unaudited"
+    assert shown(verdict(before, KILLED + 10 * SECOND))[-1] == "node-recovered/unaudited"
 
 
 def removed(teller: Teller, name: NodeId, at: int) -> None:
@@ -94,13 +94,17 @@ def test_absent_node_is_named_and_the_verdict_is_not_good() -> None:
     assert {"n3", "n4"} <= {*figures(last.text)}
 
 
+def shows_recovery(view: ClusterView, now: int) -> bool:
+    return brief_verdict(view, now, 100).spans[0].finding.code == "node-recovered"
+
+
 def test_recovery_message_expires() -> None:
     ended = view_at(RECOVERED).incidents[-1].ended
     view = view_at(ended + 9 * SECOND)
-    assert verdict(view, ended + 9 * SECOND).spans[0].finding.code == "node-recovered"
+    assert shows_recovery(view, ended + 9 * SECOND)
     later = view_at(ended + 11 * SECOND)
-    assert shown(verdict(later, ended + 11 * SECOND))[0] == "nodes-agree"
+    assert not shows_recovery(later, ended + 11 * SECOND)
     n1 = view.nodes[NodeId("n1")]
     news = replace(n1.beliefs[N4], since=ended + SECOND)
     nodes = {**view.nodes, n1.name: replace(n1, beliefs={**n1.beliefs, N4: news})}
-    assert shown(verdict(replace(view, nodes=nodes), ended + 9 * SECOND))[0] == "nodes-agree"
+    assert not shows_recovery(replace(view, nodes=nodes), ended + 9 * SECOND)

@@ -1,0 +1,190 @@
+"""Tests the verdict, the options of `status` and its exit status against an adapter's evidence."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from msgspec.structs import replace
+
+import masterless
+from cluster.runtime import clock
+from cluster.values.evidence import Evidence, Requirement
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import RecoveryStage, RingLayout, SkippedCheck, SystemTraits
+from cluster.values.snapshot import EngineInfo
+from tui.cli.commands import inspection
+from tui.engines.errors import PollError
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.sources import polled
+from tui.sources.poll_facts import PollDiffer
+from tui.status.health.verdict import brief_verdict
+from tui.view.model import ClusterView
+from tui.view.ring_ranges import build_layout
+
+A, B, C = NAMES = (NodeId("a1"), NodeId("b2"), NodeId("c3"))
+QUORUM = Requirement("quorum", "the quorum", NAMES, 2, leader=A)
+RING = build_layout(RingLayout((), (), (), 0, 3), {0: [A, B], 3: [B, C]})
+LOGINS = Requirement("system-data", "logins", (C,))
+MOVE = Requirement("operation", "the move", (A, B), 2)
+ENGINE = EngineInfo(
+    "etcd", 1, (), traits=SystemTraits(checks_quorum=True, internal_prefixes=("_",))
+)
+HUNG = Finding("member-away", "c3 hangs", nodes=(C,), next_step="resume c3", subcode="hung")
+SKIPPED = (SkippedCheck("the alarms", "permission denied"),)
+
+
+def poll(*requirements: Requirement, read=NAMES, rings=None, **changes: Any) -> Poll:
+    opinions = dict.fromkeys(NAMES, PolledState(MemberState.ALIVE))
+    rows = {name: PolledNode(name, opinions, rings=rings or {}) for name in read}
+    evidence = Evidence(NAMES, (QUORUM, *requirements))
+    return replace(Poll(clock.now(), 1, rows, {}, ENGINE, evidence=evidence), **changes)
+
+
+class Adapter:
+    """An adapter whose polls all have the same result."""
+
+    every_s = 0.01
+
+    def __init__(self, result: Poll) -> None:
+        self.result = result
+        self.trouble = "" if result.rows else next(iter(result.silent.values()))
+        self.failure = PollError("timeout", self.trouble)
+
+    async def look(self, _every_us: int) -> Poll:
+        return replace(self.result, at=clock.now())
+
+    async def close(self) -> None:
+        pass
+
+
+@pytest.fixture
+def run(monkeypatch, capsys):
+    """Return a function that runs `status --json`, and returns its exit status and document."""
+    for name in ("SETTLED_S", "ELECTION_S", "AGAIN_S"):
+        monkeypatch.setattr(polled, name, 0.001)
+    monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
+
+    def status(result: Poll, *options: str) -> tuple[int, Any]:
+        monkeypatch.setattr(polled, "open_adapter", lambda *_: Adapter(result))
+        code = masterless.main(["status", "etcd://127.0.0.1:1", "--json", *options])
+        out, err = capsys.readouterr()
+        return code, json.loads(out or "{}") | {"stderr": err}
+
+    return status
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [
+        {"evidence": None},
+        {"evidence": Evidence(())},
+        {"evidence": Evidence((*NAMES, NodeId("d4")))},
+        {"read": (A, B)},
+        {"skipped_checks": SKIPPED},
+        {"findings": (Finding("out-of-reach", "Only 3 lists are compared", alarm=False),)},
+        {"unsettled": True},
+    ],
+    ids=["none", "no members", "unlisted", "unread", "skipped", "sampled", "unsettled"],
+)
+def test_a_gap_in_the_evidence_is_unverified(run, changes: dict[str, Any]) -> None:
+    code, report = run(poll(**changes))
+    assert (code, report["verified"], len(report["unverified"])) == (0, False, 1)
+    assert report["notices"][0]["word"] == "check-skipped"
+    assert run(poll(**changes), "--strict")[0] == 1
+    code, report = run(poll(**changes), "--without", A)
+    assert (code, report["without"]["outcome"]) == (1, "unknown")
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize(
+    ("result", "line"),
+    [
+        (poll(), "Healthy: 3 nodes serve reads and writes, and any one can fail."),
+        (poll(LOGINS), "Healthy: 3 nodes serve reads and writes, but c3 is a single point of failure. The failure of c3 would break logins."),
+        (poll(MOVE), "Healthy: 3 nodes serve reads and writes, during the move."),
+        (poll(evidence=Evidence(NAMES, service="")), "Healthy: 3 nodes are running and connected."),
+        (poll(skipped_checks=SKIPPED), "Unverified: could not check the alarms: permission denied. 3 nodes agree on membership."),
+    ],
+)  # fmt: skip
+def test_first_line(run, result: Poll, line: str) -> None:
+    assert run(result)[1]["verdict"] == line
+
+
+def test_an_unmet_requirement_is_an_alarm(run) -> None:
+    assert run(poll(), "--strict")[0] == 0
+    code, report = run(poll(Requirement("data", "shop", (A, B), 2, RING)))
+    assert (code, [each["subcode"] for each in report["reasons"]]) == (1, ["requirement-unmet"])
+
+
+def test_a_finding_that_is_pending_at_the_deadline_is_reported_without_its_step(run) -> None:
+    code, report = run(poll(unsettled=True, pending=(HUNG,)))
+    (reason,) = report["reasons"]
+    assert (code, reason["subcode"], reason["next_step"]) == (1, "hung", polled.RECHECK)
+
+
+def test_only_an_alarm_asks_to_resume_a_node(run) -> None:
+    result = poll(recovery=(RecoveryStage(C, "Resume the node", "manual"),))
+    for findings, stages in (((), 0), ((HUNG,), 1)):
+        code, report = run(replace(result, findings=findings))
+        assert (code, len(report["recoveries"][0]["measured_stages"])) == (stages, stages)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "failures"),
+    [
+        ("a1", [("operation", None)]),
+        ("c3", [("system-data", None)]),
+        ("b2,c3", [("quorum", None), ("system-data", None), ("operation", None), ("data", 0.75)]),
+    ],
+)
+def test_without_lists_what_would_fail(run, nodes: str, failures: list[object]) -> None:
+    code, report = run(
+        poll(LOGINS, MOVE, Requirement("data", "shop", NAMES, 1, RING)), "--without", nodes
+    )
+    assert (code, report["without"]["outcome"]) == (1, "fails")
+    assert [(each["kind"], each["fraction"]) for each in report["without"]["failures"]] == failures
+
+
+def test_without_is_safe_only_for_known_nodes_of_a_connected_supported_cluster(run) -> None:
+    code, report = run(poll(), "--without", A)
+    assert (code, report["without"]["failovers"]) == (0, [QUORUM.subject])
+    split = Finding("split", "The cluster is split", subcode="s")
+    assert run(poll(findings=(split,)), "--without", A)[1]["without"]["outcome"] == "unknown"
+    assert run(poll(), "--without", "a1,zz")[0] == 2
+    assert run(poll(evidence=Evidence(NAMES, service="")), "--without", A)[0] == 2
+
+
+def test_wait_waits_for_an_operation_and_warns_about_a_single_copy(run) -> None:
+    assert run(poll(MOVE), "--wait", "0.01")[0] == 1
+    assert run(poll(skipped_checks=SKIPPED), "--wait", "0.01", "--strict")[0] == 1
+    code, report = run(poll(), "--wait", "5")
+    assert (code, report["stderr"]) == (0, "")
+    code, report = run(poll(LOGINS), "--wait", "5")
+    assert (code, LOGINS.subject in report["stderr"]) == (0, True)
+
+
+def test_every_address_is_reported_if_no_node_can_be_read(run) -> None:
+    errors = {"h:1": "h:1 hangs", "h:2": "h:2 refuses"}
+    failures = {"h:1": "timeout", "h:2": "refused"}
+    code, report = run(poll(read=(), silent=errors, failures=failures))
+    words = {each["address"]: each["word"] for each in report["addresses"]}
+    assert (code, words) == (3, {"h:1": "hangs", "h:2": "connection-refused"})
+    assert all(text in report["stderr"] for text in errors.values())
+
+
+def test_the_users_ring_is_named_before_the_systems_own(run) -> None:
+    report = run(poll(rings=dict.fromkeys(("_replicator", "ledger"), RING)))[1]
+    assert report["rings"][0]["names"] == ["ledger", "_replicator"]
+
+
+@pytest.mark.parametrize("width", [40, 62, 100])
+def test_a_narrow_verdict_names_the_failed_node(width: int) -> None:
+    impact = "100% of keyspace shop and 2 more have a replica down"
+    alarm = Finding("copies-missing", impact, "c3 " + "is long gone " * 9, (C,), subcode="s")
+    result = poll(read=(A, B), findings=(alarm,))
+    view = fold(ClusterView(), PollDiffer(1).diff(result))
+    assert C in brief_verdict(view, result.at, width).text[:width]

@@ -1,0 +1,124 @@
+"""Compares a cluster with its evidence, to find what is verified, unverified or unmet.
+
+The absence of alarms doesn't make a cluster healthy. It is healthy only if its member list is valid,
+every member was read, no check was skipped, and every requirement is met.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from cluster.values.evidence import Evidence
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import MemberState, NodeId
+from cluster.values.observed import SkippedCheck
+from tui.status.health.statements import statement
+from tui.status.state.agreement import Agreement, is_node_monitored
+from tui.status.state.masters import architecture_of
+from tui.status.state.observed import count_of, percent
+from tui.status.state.requirements import Shortfall, margin
+from tui.status.state.system import engine_info
+from tui.status.text.finding_text import mid_sentence
+from tui.view.format import counted, joined, singular_or_plural, with_verb
+from tui.view.model import ClusterView
+
+NAMES_MAX: Final = 2
+"""The most single points of failure that the first sentence names."""
+
+
+def unread_members(
+    view: ClusterView, membership: Agreement, evidence: Evidence, alarms: Sequence[Finding]
+) -> list[NodeId]:
+    """Return the members that sent no report, although nothing shows that they have failed."""
+    known = {*membership.observers, *(name for alarm in alarms for name in alarm.nodes)}
+    alive = (name for name in view.nodes if membership.state(name) is MemberState.ALIVE)
+    listed = (name for name in evidence.members if name not in view.nodes)
+    return [n for n in (*alive, *listed) if n not in known and is_node_monitored(view, n)]
+
+
+def unverified_checks(
+    view: ClusterView, evidence: Evidence, unread: Sequence[NodeId]
+) -> tuple[SkippedCheck, ...]:
+    """Return everything that a healthy verdict needs, but that wasn't verified."""
+    checks = list(view.observed.skipped_checks)
+    explained = {name for check in checks for name in check.nodes}
+    if names := tuple(name for name in unread if name not in explained):
+        errors = {view.nodes[n].poll_error if n in view.nodes else "" for n in names}
+        reason = (len(errors) == 1 and errors.pop()) or "no report was received"
+        checks.append(SkippedCheck("health", reason, names))
+    checks += [
+        SkippedCheck("the whole cluster", mid_sentence(notice.impact, view.nodes))
+        for notice in view.troubles
+        if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unread})
+        and not explained.intersection(notice.nodes)
+    ]  # fmt: skip
+    if (sample := view.sample) is not None and sample.agreeing < sample.nodes:
+        reason = f"only {sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
+        checks.append(SkippedCheck("the nodes outside the sample", reason))
+    if not evidence.members and not checks and engine_info(view) is not None:
+        checks.append(SkippedCheck("the member list", "no poll has confirmed that it is complete"))
+    return tuple(checks)
+
+
+def shortfall_text(shortfall: Shortfall) -> str:
+    """Name the part of a requirement's subject that has too few nodes."""
+    requirement, ranges, fraction = shortfall
+    if requirement.ring is None or ranges is None or fraction is None:
+        return requirement.subject
+    extent = count_of(ranges, requirement.ring.terms.range)
+    return f"{requirement.subject} ({extent}, {percent(fraction)} of the ring)"
+
+
+def unmet_requirement_alarm(evidence: Evidence) -> Finding | None:
+    """Return an alarm if a requirement isn't met. It backs up an adapter's own checks."""
+    unmet = margin(evidence).unmet
+    if not unmet:
+        return None
+    subjects = first_and_more([shortfall_text(each) for each in unmet])
+    impact = f"Too few nodes are usable for {subjects}"
+    return Finding("too-few-owners", impact, subcode="requirement-unmet")
+
+
+def first_and_more(subjects: Sequence[str]) -> str:
+    """Return the first subject, followed by the number of the others."""
+    return subjects[0] + (f" and {len(subjects) - 1:,} more" if len(subjects) > 1 else "")
+
+
+def describe_service(view: ClusterView, membership: Agreement, evidence: Evidence) -> Finding:
+    """Return the statement that a verified cluster serves its clients, and which nodes can fail."""
+    running = {*evidence.members}.intersection(membership.observers)
+    count = len(running) if view.sample is None else view.sample.nodes
+    if not evidence.service:
+        text = f"{count:,} nodes are running and connected" if count > 1 else "1 node is running"
+        return statement("nodes-serve", text, subcode="no-service")
+    serve = f"{counted(count, 'node serves', 'nodes serve')} {evidence.service}"
+    _, points, _, operations = margin(evidence)
+    short = ""
+    if count == 1:
+        rest, subcode = "but no other node can take over", "single-points"
+        short = serve
+    elif points:
+        subject = "each is" if len(points) == count else with_verb(points, "is", "are", NAMES_MAX)
+        noun = "a single point" if len(points) in (1, count) else "single points"
+        rest, subcode = f"but {subject} {noun} of failure", "single-points"
+        short = f"{count:,} nodes are serving, with a single point of failure"
+    elif operations:
+        rest, subcode = f"during {first_and_more(operations)}", "operations"
+        short = serve
+    else:
+        rest, subcode = "and any one can fail", "tolerant"
+        if engine_info(view) is None and architecture_of(view) == "masterless":
+            short = f"{count:,} equal nodes are serving, {rest}"
+    return statement("nodes-serve", f"{serve}, {rest}", short, subcode=subcode, nodes=points)
+
+
+def describe_single_points(evidence: Evidence) -> Finding | None:
+    """Return a statement about what one failure would break, or None if any node can fail."""
+    _, points, fragile, _ = margin(evidence)
+    if not points:
+        return None
+    who = singular_or_plural(points, points[0], f"any one of {joined(points)}")
+    who = "any node" if 1 < len(points) == len(evidence.members) else who
+    text = f"The failure of {who} would break {first_and_more(fragile)}"
+    return statement("no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points)

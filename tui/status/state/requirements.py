@@ -1,0 +1,186 @@
+"""Evaluates what depends on which nodes, and derives those requirements for a masterless cluster.
+
+An adapter states the requirements of an external system in its evidence. For masterless nodes, they
+follow from the ring, the quorums, the elections and the rooms that the nodes report.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from cluster.values.evidence import Evidence, Requirement
+from cluster.values.members import NOBODY, NodeId, natural_order
+from cluster.values.observed import RingLayout, RingTerms
+from cluster.values.snapshot import RingTable
+from tui.status.state.agreement import Agreement, agreement
+from tui.status.state.coverage import common_ring, has_left, refuses_writes, serves
+from tui.status.state.masters import architecture_of, leaders
+from tui.status.state.system import engine_info
+from tui.view.format import counted
+from tui.view.memo import IdentityCache
+from tui.view.model import ClusterView, NodeView
+from tui.view.ring_ranges import below
+
+_LAYOUTS: Final = IdentityCache[tuple[RingLayout, RingLayout]](8)
+_VOLATILE: Final = IdentityCache[Counter[NodeId]](4)
+
+
+class Shortfall(NamedTuple):
+    """A requirement that has too few nodes."""
+
+    requirement: Requirement
+    ranges: int | None = None
+    """Number of affected ranges. This field and `fraction` are None unless there is a ring."""
+    fraction: float | None = None
+
+
+def shortfalls(evidence: Evidence, stopped: Collection[NodeId] = ()) -> list[Shortfall]:
+    """Return the requirements that aren't met if the `stopped` nodes are down."""
+    found: list[Shortfall] = []
+    for each in evidence.requirements:
+        usable = {*each.nodes}.difference(stopped)
+        if each.ring is None:
+            found += [Shortfall(each)] if len(usable) < each.needed else []
+        elif (affected := below(each.ring, {*each.ring.members} - usable, each.needed))[0]:
+            found.append(Shortfall(each, *affected))
+    return found
+
+
+class Margin(NamedTuple):
+    """How many failures a cluster tolerates, apart from its operations in progress."""
+
+    unmet: tuple[Shortfall, ...]
+    single_points: tuple[NodeId, ...]
+    """The nodes whose failure alone would break a requirement."""
+    fragile: tuple[str, ...]
+    """The subjects of those requirements."""
+    operations: tuple[str, ...]
+    """The subjects of the operations in progress."""
+
+
+@lru_cache(maxsize=8)
+def margin(evidence: Evidence) -> Margin:
+    """Return the requirements that aren't met, and those that one failure would break."""
+    critical: set[NodeId] = set()
+    fragile: dict[str, None] = {}
+    for each in evidence.requirements:
+        if each.kind == "operation":
+            continue
+        usable, ring = {*each.nodes}, each.ring
+        groups = [usable]
+        if ring is not None:
+            groups = [usable.intersection(ring.members[i] for i in o) for o in set(ring.owners)]
+        for group in groups:
+            if group and len(group) == each.needed:
+                critical |= group
+                fragile[each.subject] = None
+    return Margin(
+        tuple(each for each in shortfalls(evidence) if each.requirement.kind != "operation"),
+        tuple(sorted(critical, key=natural_order)),
+        tuple(fragile),
+        tuple(each.subject for each in evidence.requirements if each.kind == "operation"),
+    )
+
+
+def evidence_of(view: ClusterView, now: int) -> Evidence:
+    """Return the evidence about a cluster. It has no members if nothing was verified."""
+    if engine_info(view) is not None:
+        return view.observed.evidence or Evidence(())
+    membership, ring = agreement(view, now), common_ring(view.nodes, now)
+    if ring is None or not membership.observers:
+        return Evidence(())
+    members = [node for node in view.nodes.values() if not has_left(node, membership)]
+    up = [node for node in members if serves(node, membership)]
+    requirements = (
+        *_storage_requirements(view, now, ring, up),
+        *_room_requirements(view, membership),
+        *_operations(up),
+    )
+    return Evidence(tuple(node.name for node in members), requirements)
+
+
+def _storage_requirements(
+    view: ClusterView, now: int, ring: RingTable, up: list[NodeView]
+) -> Iterator[Requirement]:
+    """Yield the requirements of reads and writes, by the rules of `cluster.store` and
+    `cluster.masters`.
+    """
+    names, master = tuple(node.name for node in up), leaders(view, now)[:1]
+    writable = [node for node in up if not refuses_writes(node, now)]
+    owners = tuple(node.name for node in writable if node.name in ring.members)
+    filling = tuple((node.name, node.filling_partitions) for node in up if node.filling_partitions)
+    complete, moving = _LAYOUTS.get(ring, filling, lambda: _layouts(ring, dict(filling)))
+    leader = master[0] if master else NOBODY
+    match architecture_of(view):
+        case "masterless":
+            reads = max(node.read_quorum for node in view.nodes.values())
+            writes = max(node.write_quorum for node in view.nodes.values())
+            yield Requirement("quorum", "the write quorum", owners, writes)
+            readers = tuple(name for name in names if name in ring.members)
+            yield Requirement("quorum", "the read quorum", readers, reads)
+            yield Requirement("data", "reads of stored keys", names, 1, complete)
+            # These owners overlap every write quorum, so they can prove that a key doesn't exist.
+            witnesses = ring.replicas - min(writes, ring.replicas) + 1
+            yield Requirement("data", "reads of absent keys", names, witnesses, complete)
+            yield Requirement("data", "reads of partitions in transfer", names, reads, moving)
+        case "single":
+            yield Requirement("data", "all reads and writes", master)
+        case "primary":
+            yield Requirement("quorum", "all reads and writes", master)
+            yield Requirement("data", "keys without a replica", owners, 1, complete)
+        case "failover":
+            yield Requirement("data", "all reads and writes", owners, leader=leader)
+        case "majority":
+            founders = max(
+                (n.voting.founders for n in up if n.voting), key=len, default=ring.members
+            )
+            voters = (n.name for n in writable if n.voting is None or n.voting.role == "voter")
+            usable, needed = tuple(n for n in voters if n in founders), len(founders) // 2 + 1
+            yield Requirement("quorum", "the majority of voters", usable, needed, leader=leader)
+
+
+def _layouts(
+    ring: RingTable, filling: dict[NodeId, tuple[int, ...]]
+) -> tuple[RingLayout, RingLayout]:
+    """Return the owners that have all of a partition's data: for every partition, and for the
+    partitions in transfer. In the second layout, all members count for any other partition.
+    """
+    incoming = [frozenset(filling.get(name, ())) for name in ring.members]
+    complete = [tuple(o for o in row if p not in incoming[o]) for p, row in enumerate(ring.owners)]
+    everyone = tuple(range(len(ring.members)))
+    moving = [row if row != ring.owners[p] else everyone for p, row in enumerate(complete)]
+    ends, terms = tuple(range(ring.partitions)), RingTerms(range="partition")
+
+    def layout(owners: list[tuple[int, ...]]) -> RingLayout:
+        return RingLayout(ring.members, ends, tuple(owners), 0, ring.partitions - 1, terms=terms)
+
+    return layout(complete), layout(moving) if filling else RingLayout((), (), ())
+
+
+def _room_requirements(view: ClusterView, membership: Agreement) -> Iterator[Requirement]:
+    """Yield a requirement for the rooms of each node. Only a checkpoint survives the node."""
+    volatile = _VOLATILE.get(view.rooms.by_name, None, lambda: _count_volatile_rooms(view))
+    for name in membership.observers:
+        if count := volatile[name]:
+            subject = f"the state of {counted(count, 'room')} without checkpoints on {name}"
+            yield Requirement("data", subject, (name,))
+        if view.rooms.instance_counts.get(name, 0) > count:
+            yield Requirement("data", f"the rooms on {name}", membership.observers, leader=name)
+
+
+def _count_volatile_rooms(view: ClusterView) -> Counter[NodeId]:
+    rooms = (room for room in view.rooms.by_name.values() if room.keep in ("memory", "heir"))
+    return Counter(instance.node for room in rooms for instance in room.instances)
+
+
+def _operations(up: list[NodeView]) -> Iterator[Requirement]:
+    """Yield the drains and transfers in progress. A transfer doesn't need a particular source."""
+    for node in up:
+        if node.drain is not None and not node.drain.done:
+            yield Requirement("operation", f"the drain of {node.name}", (node.name,))
+        if node.filling:
+            subject = f"the transfer of {counted(node.filling, 'partition')} to {node.name}"
+            yield Requirement("operation", subject, (node.name,))
