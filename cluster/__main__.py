@@ -216,9 +216,9 @@ async def _run_until_shutdown(
         names = advertised_names(*bound, options.advertise, options.advertise_window, options.join)
         resolved = await resolve_own_addresses(names, LOG.warning)
         gossip, http_address = resolved.gossip, resolved.http_address
-        faults = random_stream(options.seed, name, "faults")
+        faults = seeded_random(options.seed, name, "faults")
         driver = Driver(name, config, store, faults, security.keyring)
-        rng = random_stream(options.seed, name, "node")
+        rng = seeded_random(options.seed, name, "node")
         node = Node(name, store.epoch, gossip, http_address, config, store, rng)
         shutdown = ShutdownRequests(driver.halt_on_error)
         api = HttpApi(driver, security.tokens, security.tls)
@@ -321,7 +321,7 @@ async def _wait_for_shutdown(
     return halt.failed
 
 
-def random_stream(seed: int | None, name: str, purpose: str) -> Random:
+def seeded_random(seed: int | None, name: str, purpose: str) -> Random:
     """Return a random generator for one node and one purpose.
 
     Each purpose has a separate generator, so that drawing from one generator doesn't affect the

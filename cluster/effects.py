@@ -261,7 +261,7 @@ class Records(Protocol):
     def scan(self, partition: int, after: bytes, bytes_max: int) -> list[tuple[bytes, Record]]:
         """Return about `bytes_max` bytes of a partition's records, starting after the key `after`.
 
-        Records are sorted by `cluster.values.versions.position`. The result contains at least one
+        Records are sorted by `cluster.values.versions.scan_position`. The result contains at least one
         record if any remain.
         """
         ...

@@ -74,7 +74,7 @@ from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.values.members import ALIVE, Claim, NodeId
-from cluster.values.rooms import fence_text
+from cluster.values.rooms import format_fence_error
 
 _MembershipMessage = Ping | Ack | PingReq | Nack | Gossip | PushPull | Hello
 _PeerMessage = Forward | Forwarded | Fetch | FetchPage | DrainAsk | DrainAnswer
@@ -127,24 +127,26 @@ class Inbox:
         out, members = self.out, self.members
         if packet.cluster != self.config.cluster:
             refusal = self.identity.describe_rejection(packet)
-            self._reject_foreign(packet.sender or event.source, refusal, "other-cluster")
+            self._reject_other_cluster(packet.sender or event.source, refusal, "other-cluster")
             return
         sender, body = packet.sender, packet.body
-        if type(body) is PushPull and members.founders.differ(body):
+        if type(body) is PushPull and members.founders.has_other_voters(body):
             peer_founders = format_voter_options(body.founders or ())
             detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_voter_options(members.founders.names)}"
-            self._reject_foreign(sender, detail, "founders-differ")
+            self._reject_other_cluster(sender, detail, "founders-differ")
             self.view_exchange.reject_voter_mismatch(packet, body, event.source)
             return
         if packet.identity != out.identity and not self.identity.accepts(packet):
-            self._reject_foreign(sender, self.identity.describe_rejection(packet), "other-cluster")
-            self.view_exchange.refuse(packet, event.source)
+            self._reject_other_cluster(
+                sender, self.identity.describe_rejection(packet), "other-cluster"
+            )
+            self.view_exchange.reject_other_cluster(packet, event.source)
             return
         out.record_received(packet)
         sender_claim = members.claims.get(sender)
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
             detail = f"{sender} sent a packet from an earlier boot"
-            self._reject_foreign(sender, detail, "earlier-epoch")
+            self._reject_other_cluster(sender, detail, "earlier-epoch")
             self.view_exchange.notify_superseded(sender_claim, event.source)
             return
         alive = sender_claim is not None and sender_claim.state is ALIVE
@@ -154,13 +156,13 @@ class Inbox:
             and sender_claim.forgotten
             and not _has_new_disk(packet, sender_claim)
         ):
-            self._reject_foreign(sender, f"{sender} was forgotten", "forgotten")
+            self._reject_other_cluster(sender, f"{sender} was forgotten", "forgotten")
             self.view_exchange.notify_forgotten(packet, sender_claim, event.source)
             return
         if sender:
             members.record_contact(sender, packet.epoch)
             for claim in packet.claims:
-                members.learn(claim, "gossip", sender)
+                members.apply_peer_update(claim, "gossip", sender)
             if not alive:
                 self.view_exchange.notify_suspected(sender, packet.epoch)
         if type(body) is not Compound:
@@ -170,8 +172,8 @@ class Inbox:
             out.set_causes(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
 
-    def _reject_foreign(self, peer: str, detail: str, code: str) -> None:
-        self.report.reject(Rejected("foreign", peer, detail, code))
+    def _reject_other_cluster(self, peer: str, detail: str, code: str) -> None:
+        self.report.count_dropped_packet(Rejected("foreign", peer, detail, code))
 
     def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
         sender = event.packet.sender
@@ -200,7 +202,7 @@ class Inbox:
             self._acknowledge_write(sender, number, f"{self.out.name} is leaving", traced, key)
             return
         if number > 0 and (fence := self.replica.find_fence(partition, key, versions)).number:
-            reason = fence_text(fence, self.out.name)
+            reason = format_fence_error(fence, self.out.name)
             self._acknowledge_write(sender, number, reason, traced, key, fence.number)
             return
         self.replica.write(
@@ -243,7 +245,9 @@ class Inbox:
         config = self.config
         if 0 <= partition < config.ring.partitions and 0 < len(key) <= config.data.key_bytes_max:
             return sender in self.members.claims or self._validate_sender(sender)
-        self.report.reject(Rejected("unknown", sender, "invalid partition or key", "out-of-range"))
+        self.report.count_dropped_packet(
+            Rejected("unknown", sender, "invalid partition or key", "out-of-range")
+        )
         return False
 
     def _acknowledge_write(
@@ -283,7 +287,9 @@ class Inbox:
                 self.reaper.on_commit(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a node sent a message that only clients may send"
-                self.report.reject(Rejected("unknown", event.source, detail, "client-message"))
+                self.report.count_dropped_packet(
+                    Rejected("unknown", event.source, detail, "client-message")
+                )
 
     def _validate_sender(self, sender: NodeId) -> bool:
         """Return whether the sender is a known member of the cluster. If the sender is unknown,
@@ -291,7 +297,7 @@ class Inbox:
         """
         if sender in self.members.claims:
             return True
-        self.report.reject(
+        self.report.count_dropped_packet(
             Rejected("unknown", sender, "the sender is not a known member", "unknown-sender")
         )
         return False

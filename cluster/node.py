@@ -239,7 +239,7 @@ class Node:
             ProcessMeasured: self._on_process_measured,
             Booted: self._boot,
             NamesChanged: self._on_names_changed,
-            Rejected: self._report.reject,
+            Rejected: self._report.count_dropped_packet,
             PersistRefused: self._on_persist_refused,
             CorruptionFound: self._on_corruption_found,
             RequestAbandoned: self._on_request_abandoned,
@@ -259,7 +259,7 @@ class Node:
     def _on_persist_refused(self, event: PersistRefused) -> None:
         self._report.set_disk_error(event.reason, event)
         self._out.emit(PersistFailed(event.reason, event.disk_full, event.disk_cause))
-        self.replica.retire_actors()
+        self.replica.retire_version_actors()
         self._out.on_persist_failed(event.token, event.reason)
         self.trees.invalidate_all()
         self.reaper.rescan_all()
@@ -359,7 +359,7 @@ class Node:
         return disk_epoch
 
     def _on_names_changed(self, event: NamesChanged) -> None:
-        self.members.move(event.gossip, event.http_address)
+        self.members.announce_addresses(event.gossip, event.http_address)
         self.view_exchange.update_seeds(event.seeds, adopt_identity=self._may_join_any_cluster())
 
     def _may_join_any_cluster(self) -> bool:
@@ -411,7 +411,7 @@ class Node:
     ) -> None:
         self.rooms.on_stored_record_changed(partition, key, new)
         if self.policy.merges:
-            self.trees.changed(partition, key, old, new)
+            self.trees.on_record_changed(partition, key, old, new)
             self.reaper.on_record_changed(partition, new)
 
     def _on_member_alive(self, name: NodeId) -> None:
@@ -428,7 +428,7 @@ class Node:
             self.transfers.ring_changed(old, new)
             self.hints.ring_changed(new)
             self.antientropy.ring_changed()
-            self.drain.ring_changed()
+            self.drain.on_ring_changed()
         self._save_state()
 
     def _on_link_closed(self, event: LinkClosed) -> None:
@@ -527,9 +527,9 @@ class Node:
         self.prober.tick()
 
     def _on_metrics_timer(self, _timer: TimerKey, _late_us: int) -> None:
-        self._report.pulse()
-        self.flows.pulse()
-        self.rooms.pulse()
+        self._report.emit_metrics()
+        self.flows.emit_metrics()
+        self.rooms.on_periodic_report()
 
     def _build_timer_handlers(self) -> Mapping[str, Callable[[TimerKey, int], None]]:
         """Return a table that maps the first element of each timer key to its handler.
@@ -546,7 +546,7 @@ class Node:
             ),
             "evict": lambda timer, late_us: self.members.evict(NodeId(timer[1]), late_us),
             "pulse": self._on_metrics_timer,
-            "flow": lambda timer, _late: self.flows.wake(timer[1]),
+            "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
             "ring": lambda _timer, _late: self.placement.settle(),
             "nack": lambda timer, _late: self.prober.proxy_ping_timed_out(int(timer[1])),
@@ -558,12 +558,12 @@ class Node:
             "hints": lambda timer, _late: self.hints.retry_delivery(NodeId(timer[1])),
             "transfers": lambda _timer, _late: self.transfers.run_pending(),
             "drain": lambda _timer, _late: self.drain.tick(),
-            "spread": lambda timer, _late: self.topics.wake(timer[1]),
+            "spread": lambda timer, _late: self.topics.on_timer(timer[1]),
             "trees": lambda _timer, _late: self.trees.tick(),
             "antientropy": lambda _timer, _late: self.antientropy.tick(),
             "misplaced": lambda _timer, _late: self.misplaced.tick(),
-            "rooms": lambda timer, _late: self.rooms.timer(timer[1:]),
-            "room": lambda timer, _late: self.rooms.runner.timer(timer[1], timer[2]),
+            "rooms": lambda timer, _late: self.rooms.on_timer(timer[1:]),
+            "room": lambda timer, _late: self.rooms.runner.on_timer(timer[1], timer[2]),
             "policy": lambda timer, _late: self.policy.timer(timer[1:]),
         }
 

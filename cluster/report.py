@@ -88,7 +88,7 @@ class NodeReport(Struct):
         self.pid = pid
         self.started_at = self.pulsed_at = self.out.now
 
-    def reject(self, event: Rejected) -> None:
+    def count_dropped_packet(self, event: Rejected) -> None:
         """Count a dropped packet. Only the first few drops in each metrics interval are also
         reported as events.
         """
@@ -148,10 +148,10 @@ class NodeReport(Struct):
             write_quorum=self.config.data.write_quorum,
             read_quorum=self.config.data.read_quorum,
             members=sources.members.known_members(),
-            ring=sources.placement.table(),
+            ring=sources.placement.ring_table(),
             keys=self._count_owned_keys(),
-            receiving=sources.transfers.waiting(),
-            hints=sources.hints.depths(),
+            receiving=sources.transfers.incomplete_partitions(),
+            hints=sources.hints.counts_by_target(),
             faults=self.faults,
             faults_allowed=self.config.faults_allowed,
             disk_error=self.disk_error,
@@ -185,12 +185,12 @@ class NodeReport(Struct):
         )
 
     def _take_operation_rates(self) -> OperationRates:
-        rates = self.sources.coordinator.operations.latencies.take()
+        rates = self.sources.coordinator.operations.latencies.take_interval_rates()
         if total := rates.puts + rates.gets:
             self.operations.append((self.out.now, total, rates.failed))
         return rates
 
-    def pulse(self) -> None:
+    def emit_metrics(self) -> None:
         """Emit the metrics report for the current interval, and start the next interval."""
         out, sources, measured = self.out, self.sources, self.measured
         out.set_timer(("pulse",), out.now + self.config.observe.pulse_period_us)
@@ -207,7 +207,7 @@ class NodeReport(Struct):
                 untraced=out.untraced,
                 keys=self._count_owned_keys(),
                 receiving=len(sources.transfers.receiving),
-                hints=sources.hints.depths(),
+                hints=sources.hints.counts_by_target(),
                 last_contact=dict(sources.members.last_heard),
                 view=sources.members.digest(),
                 ring=sources.placement.ring.digest,

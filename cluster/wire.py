@@ -136,7 +136,7 @@ def recover_valid_calls(data: bytes | memoryview) -> list[ClientCall]:
     return calls
 
 
-def frame(body: bytes) -> bytes:
+def add_length_prefix(body: bytes) -> bytes:
     """Add the length prefix to an encoded packet."""
     return _pack_length(len(body)) + body
 

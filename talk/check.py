@@ -178,7 +178,7 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
     deadline = loop.time() + SLIDE_TIMEOUT_S
     index, idle_us, stalled_steps = director.place, 0, 0
     while True:
-        await performance.settled()
+        await performance.wait_until_idle()
         performance.tick()
         if performance.is_busy:
             idle_us = 0

@@ -302,7 +302,9 @@ def record_rehearsal(deck: Deck, path: Path, prog: str, *, paced: bool) -> Gener
                 f"{path}"
             )
         return
-    say(f"{path}: recorded {rehearsal.facts:,} facts for {len(rehearsal.timing.slides)} slides")
+    say(
+        f"{path}: recorded {rehearsal.fact_count:,} facts for {len(rehearsal.timing.slides)} slides"
+    )
     if rehearsal.timing.slides and paced:
         try:
             say(f"saved the slide timings to {save_timing(deck, rehearsal.timing)}")

@@ -169,7 +169,7 @@ class Rehearsal:
         self._claims: dict[str, float] = {}
 
     @property
-    def facts(self) -> int:
+    def fact_count(self) -> int:
         return self._recorder.facts
 
     # --- performance events ------------------------------------------------------------------------

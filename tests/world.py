@@ -188,7 +188,7 @@ class World:
 
     def drained(self) -> bool:
         """Return whether all hints have been delivered."""
-        return not any(node.hints.depths() for node in self.live())
+        return not any(node.hints.counts_by_target() for node in self.live())
 
     def told(self, kind: type[T], by: str = "") -> list[T]:
         """Return the reported events of one type, from all nodes or only from the node `by`."""

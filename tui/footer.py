@@ -14,7 +14,7 @@ from tui.keys import (
     controls_simulation,
     footer_label,
     has_cut_links,
-    offered,
+    is_available,
     start_target,
 )
 from tui.names import Action, ScreenName
@@ -70,7 +70,7 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         found: list[FooterAction] = []
         for action, rank in ranks.items():
             key = BY_ACTION[action]
-            if screen in key.screens and offered(key, scene):
+            if screen in key.screens and is_available(key, scene):
                 label = footer_label(key, scene, screen)
                 labels = (label, _SHORT_LABELS.get(action, label))
                 actions = (action, _PAIRS[action]) if action in _PAIRS else (action,)

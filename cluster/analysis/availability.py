@@ -30,7 +30,7 @@ class OutcomeCounts(Struct, frozen=True):
         return self.ok + self.failed + self.maybe + self.late
 
     @property
-    def share(self) -> float | None:
+    def success_rate(self) -> float | None:
         """Fraction of the operations that succeeded in time, or None if there were no operations."""
         return self.ok / self.attempted_count if self.attempted_count else None
 
@@ -46,7 +46,7 @@ class Outage(Struct, frozen=True):
     ended: int
 
     @property
-    def us(self) -> int:
+    def duration_us(self) -> int:
         return self.ended - self.began
 
 
@@ -92,14 +92,16 @@ class Availability:
         since = op.invoked if self._waiting_since is None else self._waiting_since
         self._waiting_since = min(since, op.invoked)
         if outcome == "ok":
-            self.longest = _longer(self.longest, self.outage(op.ended, waiting_since))
+            self.longest = _longer_outage(
+                self.longest, self.current_outage(op.ended, waiting_since)
+            )
             self._served_at, self._waiting_since = op.ended, None
 
     def buckets(self) -> tuple[OutcomeCounts, ...]:
         """Return the retained time buckets, oldest first and without gaps."""
         return tuple(self._buckets)
 
-    def outage(self, now: int, waiting_since: int | None = None) -> Outage:
+    def current_outage(self, now: int, waiting_since: int | None = None) -> Outage:
         """Return the current outage, which has zero length if there is none. `waiting_since` is the
         start time of the oldest operation that is still in progress.
         """
@@ -108,7 +110,7 @@ class Availability:
 
     def longest_outage(self, now: int, waiting_since: int | None = None) -> Outage:
         """Return the longest outage so far, including the current one."""
-        return _longer(self.longest, self.outage(now, waiting_since))
+        return _longer_outage(self.longest, self.current_outage(now, waiting_since))
 
     def _classify_outcome(self, op: ClientOperation) -> _Outcome:
         if op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked:
@@ -134,8 +136,8 @@ class Availability:
         return max(index, -1)
 
 
-def _longer(a: Outage, b: Outage) -> Outage:
-    return b if b.us > a.us else a
+def _longer_outage(a: Outage, b: Outage) -> Outage:
+    return b if b.duration_us > a.duration_us else a
 
 
 def _count_outcome(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:

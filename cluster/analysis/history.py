@@ -67,7 +67,7 @@ class ClientOperation(Struct):
         return self.kind != "read"
 
     @property
-    def possible(self) -> bool:
+    def may_have_applied(self) -> bool:
         """Whether the operation might have taken effect."""
         return self.outcome != "failed"
 
@@ -78,7 +78,7 @@ class ClientOperation(Struct):
         return ClientOperation(*(getattr(self, name) for name in ClientOperation.__struct_fields__))
 
     @property
-    def applied_by(self) -> int:
+    def applied_no_later_than(self) -> int:
         """Time after which the operation can no longer take effect, or `NEVER` if there is no such
         time.
         """
@@ -184,7 +184,7 @@ class OperationLog(Generic[Recorded]):
         return counts
 
 
-def text_of(blob: bytes) -> str:
+def decode_value(blob: bytes) -> str:
     """Decode a key or a value for use in a history. Bytes that aren't valid UTF-8 are escaped."""
     return blob.decode("utf-8", "backslashreplace")
 

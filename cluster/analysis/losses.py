@@ -89,7 +89,7 @@ class KeyHistory:
         for index, op in enumerate(self.writes):
             if op.kind == "write":
                 self._indexes.setdefault(op.value, []).append(index)
-        deletes = [op for op in self.writes if op.kind == "delete" and op.possible]
+        deletes = [op for op in self.writes if op.kind == "delete" and op.may_have_applied]
         self._deletes_at = [op.invoked for op in deletes]
         self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
 
@@ -97,7 +97,7 @@ class KeyHistory:
         """Return the acknowledged writes to this key that were lost. `final_values` contains the key's
         values at the end of the run.
         """
-        horizon = self._horizon(final_values, NEVER)
+        horizon = self._superseded_up_to(final_values, NEVER)
         lost = self._resolution.lost(self.acknowledged, horizon)
         return [LostWrite(op, tuple(final_values)) for op in lost]
 
@@ -110,7 +110,7 @@ class KeyHistory:
             while applied < len(acknowledged) and acknowledged[applied].ended < read.invoked:
                 self._resolution.record_acknowledged(acknowledged[applied])
                 applied += 1
-            missed = self._resolution.missed(self._horizon(read.read_values, read.ended))
+            missed = self._resolution.missed(self._superseded_up_to(read.read_values, read.ended))
             if missed is not None:
                 stale_reads.append(StaleRead(read, missed))
         return stale_reads
@@ -137,13 +137,13 @@ class KeyHistory:
         if indexes is None:
             return "never-written" if self._complete else ""
         writes = [self.writes[index] for index in indexes]
-        if not any(op.possible for op in writes):
+        if not any(op.may_have_applied for op in writes):
             return "write-rejected"
-        if not any(op.possible and op.invoked <= read_at for op in writes):
+        if not any(op.may_have_applied and op.invoked <= read_at for op in writes):
             return "written-later"
         return ""
 
-    def _horizon(self, values: Sequence[str], read_at: int) -> int:
+    def _superseded_up_to(self, values: Sequence[str], read_at: int) -> int:
         resolution = self._resolution
         deletes = bisect_right(self._deletes_at, read_at)
         horizon = resolution.horizon_of_deletes(deletes, has_value=bool(values))
@@ -173,14 +173,14 @@ class _LastWriteWins:
         self._deletes = [-1]
         """Element n is the horizon of the first n deletes."""
         for op in deletes:
-            self._deletes.append(max(self._deletes[-1], op.applied_by))
+            self._deletes.append(max(self._deletes[-1], op.applied_no_later_than))
         self._latest: ClientOperation | None = None
 
     def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:
         return self.nothing if has_value else self._deletes[deletes]
 
     def horizon_of(self, index: int, write: ClientOperation) -> int:  # noqa: ARG002
-        return write.applied_by
+        return write.applied_no_later_than
 
     def join(self, a: int, b: int) -> int:
         return max(a, b)
@@ -267,7 +267,7 @@ def count_lost_increments(operations: Iterable[ClientOperation], counter_value: 
     """
     minimum = 0
     for op in operations:
-        if op.kind == "count" and op.possible:
+        if op.kind == "count" and op.may_have_applied:
             amount = int(op.value)
             minimum += amount if op.outcome == "ok" else min(0, amount)
     return max(0, minimum - counter_value)

@@ -170,7 +170,7 @@ def dual_master_us(spans: Iterable[MasterSpan], until: int) -> int:
     return total
 
 
-def shared_terms(spans: Iterable[MasterSpan]) -> tuple[int, ...]:
+def terms_with_several_masters(spans: Iterable[MasterSpan]) -> tuple[int, ...]:
     """Return the terms that had more than one master, which a correct election never allows.
 
     Term 0 is ignored, because it means that the architecture has no terms.

@@ -18,7 +18,7 @@ from cluster.analysis.losses import (
     UnexplainedValue,
     count_lost_increments,
 )
-from cluster.analysis.masters import dual_master_us, shared_terms
+from cluster.analysis.masters import dual_master_us, terms_with_several_masters
 from cluster.values.members import NodeId
 
 
@@ -106,7 +106,7 @@ class RunMetrics(Struct, frozen=True):
     @property
     def availability(self) -> float | None:
         """Fraction of all operations that succeeded, or None if there were no operations."""
-        return self.total.share
+        return self.total.success_rate
 
 
 def compute_run_metrics(
@@ -147,7 +147,7 @@ def compute_run_metrics(
         counts_missing=writes.counts_missing,
         moved=count_moves(history.owners_before, history.owners_after),
         dual_master_us=dual_master_us(history.master_spans, until),
-        shared_terms=shared_terms(history.master_spans),
+        shared_terms=terms_with_several_masters(history.master_spans),
     )
 
 

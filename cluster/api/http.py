@@ -247,7 +247,7 @@ class ServedNode(Protocol):
         ...
 
 
-async def request_node(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
+async def submit_to_node(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
     """Submit a request to the node and return its response, which must be of the type `answer`.
     Raise HttpError if the node rejects the request.
     """

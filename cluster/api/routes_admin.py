@@ -22,7 +22,7 @@ from cluster.api.http import (
     ServedNode,
     Upgrade,
     json_response,
-    request_node,
+    submit_to_node,
 )
 from cluster.facts import Fact
 from cluster.inputs import (
@@ -89,7 +89,7 @@ _faults = msgspec.json.Decoder(_Fault)
 async def get_snapshot(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Return a snapshot of the node's complete state."""
     request.parameters()
-    return _facts_response(request, await request_node(api.node, SnapshotQuery(), Fact))
+    return _facts_response(request, await submit_to_node(api.node, SnapshotQuery(), Fact))
 
 
 async def get_recent_facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
@@ -100,10 +100,10 @@ async def get_recent_facts(api: ApiContext, _rest: str, request: HttpRequest) ->
     return _facts_response(request, api.node.record())
 
 
-async def command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def post_command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Run the administrative command in the request body.
 
-    The body is one of these objects, or an object whose `command` is `leave`, `drain` or `undrain`:
+    The body is one of these objects, or an object whose `post_command` is `leave`, `drain` or `undrain`:
 
     - `{"command": "join", "address": "HOST:PORT"}`
     - `{"command": "forget", "nodes": ["n4"]}`
@@ -122,11 +122,11 @@ async def command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResp
             node_command = ForgetCommand(tuple(map(NodeId, nodes)))
         case _Transfer():
             node_command = TransferCommand(parsed.partition, parsed.do)
-    await request_node(api.node, node_command, object)
+    await submit_to_node(api.node, node_command, object)
     return json_response({"done": True})
 
 
-async def fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Inject or heal the fault in the request body, such as `{"kind": "cut", "peers": ["n2"],
     "direction": "both"}`.
     """
@@ -250,7 +250,7 @@ def _parse_since_cursor(text: str) -> tuple[int, int] | None:
     return int(epoch), int(seq)
 
 
-async def facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
+async def stream_facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Switch the connection to a WebSocket that streams the node's events (see `FactWebSockets`)."""
     raise api.get_shared_instance(FactWebSockets).connect(request)
 
@@ -258,9 +258,9 @@ async def facts(api: ApiContext, _rest: str, request: HttpRequest) -> HttpRespon
 ROUTES: Final = (
     Route("/snapshot", {"GET": get_snapshot}),
     Route("/record", {"GET": get_recent_facts}),
-    Route("/facts", {"GET": facts}),
-    Route("/command", {"POST": command}, right="hurt"),
-    Route("/fault", {"POST": fault}, right="hurt"),
+    Route("/facts", {"GET": stream_facts}),
+    Route("/command", {"POST": post_command}, right="hurt"),
+    Route("/fault", {"POST": post_fault}, right="hurt"),
 )
 
 

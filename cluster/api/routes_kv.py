@@ -45,8 +45,8 @@ from cluster.api.http import (
     percent_decode,
     reject_partial_content,
     reject_partial_or_compressed,
-    request_node,
     serve_without_etag,
+    submit_to_node,
 )
 from cluster.api.preconditions import CONDITION_HEADERS, RequestPreconditions
 from cluster.api.write_ids import parse_write_id
@@ -62,10 +62,10 @@ from cluster.messages import (
 from cluster.store.conditions import CONDITION_GUARD, UNSUPPORTED, is_satisfied
 from cluster.store.operations import WriteRequest
 from cluster.undecodable import UNDECODABLE
-from cluster.values.crdt import TYPES, Shown, TypeName, Update, plain, type_name
+from cluster.values.crdt import TYPES, Shown, TypeName, Update, to_json_value, type_name
 from cluster.values.members import NodeId
 from cluster.values.rooms import decode_checkpoint
-from cluster.values.typed_records import decode, typed
+from cluster.values.typed_records import decode, type_and_value
 from cluster.values.versions import (
     ClientContext,
     Context,
@@ -120,7 +120,7 @@ async def read_copy(node: ServedNode, key: bytes, request: HttpRequest) -> HttpR
     """
     if request.parameters("here") != {"here": "1"}:
         raise HttpError(400, "bad number", "the 'here' parameter must be 1 or omitted")
-    response = await request_node(node, GetRequest(key, here=True), ReadResponse)
+    response = await submit_to_node(node, GetRequest(key, here=True), ReadResponse)
     return json_response(
         describe_replica(response.replicas[0], response.primaries > 0, response.versions)
     )
@@ -151,7 +151,7 @@ def _describe_sibling(sibling: Sibling) -> SiblingShown:
         room = RoomCopyShown(record.behaviour, token.number, token.node, state_bytes, record.failed)
     elif state is not None:
         kind = type_name(state)
-        text = str(plain(state))[:SHOWN_BYTES_MAX]
+        text = str(to_json_value(state))[:SHOWN_BYTES_MAX]
     return SiblingShown(
         sibling.actor, sibling.counter, node_of_actor(sibling.actor), sibling.written_at, kind,
         sibling.content_type, len(value or b""), text, room,
@@ -183,7 +183,7 @@ _context = msgspec.msgpack.Decoder(ClientContext)
 _encode_sorted = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
-async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+async def read_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Read a key. `?r=` is the number of replicas that must respond, and `?pr=` is how many of them
     must be owners. `?here=1` returns only this node's replica.
     """
@@ -192,7 +192,7 @@ async def read(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRespons
     quorum = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
     get = GetRequest(key, quorum["r"], quorum["pr"], trace=_parse_trace_header(request))
-    result = await request_node(api.node, get, ReadResponse)
+    result = await submit_to_node(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
         return response
@@ -211,7 +211,7 @@ async def _handle_local_read(api: ApiContext, key: bytes, request: HttpRequest) 
     return await read_copy(api.node, key, request)
 
 
-async def write(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Store the request body under a key. `?w=` is the number of replicas that must persist it, and
     `?pw=` is how many of them must be owners.
     """
@@ -260,7 +260,7 @@ async def delete_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
     return _write_response(await _submit_write(api.node, tombstone, condition), deleted=True)
 
 
-async def update(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
+async def update_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpResponse:
     """Update a typed value, such as a counter or a set. The request body contains the change, and
     `?type=` specifies the type.
     """
@@ -318,19 +318,19 @@ async def _submit_write(
 ) -> WriteResponse:
     """Send a write to the node, with its precondition if it has one."""
     if condition is None or request.w or request.pw:  # `majority` rejects an explicit quorum.
-        return await request_node(node, request, WriteResponse)
+        return await submit_to_node(node, request, WriteResponse)
     if not isinstance(request, UpdateRequest):
         # Masters of earlier releases understand these two forms.
         if condition == Precondition(absent=True):
-            return await request_node(
+            return await submit_to_node(
                 node, replace(request, context={}, unchanged=True), WriteResponse
             )
         if condition.one_of and condition == Precondition(one_of=condition.one_of[:1]):
             unchanged = replace(request, context=condition.one_of[0], unchanged=True)
-            return await request_node(node, unchanged, WriteResponse)
+            return await submit_to_node(node, unchanged, WriteResponse)
     try:
         guarded = replace(request, pw=CONDITION_GUARD, condition=condition)
-        return await request_node(node, guarded, WriteResponse)
+        return await submit_to_node(node, guarded, WriteResponse)
     except HttpError as error:
         if error.error not in ("quorum fixed", "quorum too large"):
             raise
@@ -351,7 +351,7 @@ def _parse_key(node: ServedNode, escaped: str) -> bytes:
 ROUTES: Final = (
     Route(
         "/kv/KEY",
-        {"GET": read, "PUT": write, "DELETE": delete_key, "POST": update},
+        {"GET": read_key, "PUT": write_key, "DELETE": delete_key, "POST": update_key},
         "use GET, PUT, DELETE or POST with /kv/KEY",
         _parse_key,
         tagged=True,
@@ -397,7 +397,9 @@ def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
 
 def _value_response(response: ReadResponse) -> HttpResponse:
     siblings = live_siblings(response.versions)
-    proof = _encode_proof("ok", response.replicas, response.primaries, response.out_of_reach)
+    proof = _encode_quorum_header(
+        "ok", response.replicas, response.primaries, response.out_of_reach
+    )
     headers = {PROOF: proof, **NO_SNIFF_HEADERS}
     if response.versions.context:
         headers[CONTEXT] = encode_context_header(response.versions.context)
@@ -416,7 +418,7 @@ def _value_response(response: ReadResponse) -> HttpResponse:
                 f"unreachable member: {unreachable}"
             )
         raise HttpError(404, "absent", detail, headers)
-    typed_value = typed(response.versions)
+    typed_value = type_and_value(response.versions)
     if typed_value is not None:
         kind, value = typed_value
         return HttpResponse(200, encode_typed_value(kind, value), headers={**headers, TYPE: kind})
@@ -440,7 +442,7 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
     if state is not None:
         # A typed value that conflicts with a value of another type is encoded in the same way as
         # when it has no siblings.
-        value, content_type = encode_typed_value(type_name(state), plain(state)), JSON
+        value, content_type = encode_typed_value(type_name(state), to_json_value(state)), JSON
     return {
         "value": None if value is None else b64encode(value).decode(),
         "content_type": content_type,
@@ -451,7 +453,9 @@ def _sibling_json(sibling: Sibling) -> dict[str, object]:
 
 
 def _write_response(response: WriteResponse, *, deleted: bool = False) -> HttpResponse:
-    headers = {PROOF: _encode_proof(response.outcome, response.replicas, response.primaries)}
+    headers = {
+        PROOF: _encode_quorum_header(response.outcome, response.replicas, response.primaries)
+    }
     if response.context:
         headers[CONTEXT] = encode_context_header(response.context)
     confirmation = {
@@ -487,7 +491,7 @@ def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
     )
 
 
-def _encode_proof(
+def _encode_quorum_header(
     outcome: str, replicas: tuple[str, ...], primaries: int, unreachable: tuple[str, ...] = ()
 ) -> str:
     proof: dict[str, object] = {"outcome": outcome, "replicas": replicas, "primaries": primaries}

@@ -17,7 +17,7 @@ from cluster.api.http import (
     HttpResponse,
     Route,
     json_response,
-    request_node,
+    submit_to_node,
 )
 from cluster.facts import Fact, SnapshotTaken
 from cluster.inputs import SnapshotQuery
@@ -145,7 +145,7 @@ async def get_metrics(api: ApiContext, _rest: str, request: HttpRequest) -> Http
     from prometheus_client import CollectorRegistry, ProcessCollector
     from prometheus_client.exposition import choose_encoder
 
-    state = (await request_node(api.node, SnapshotQuery(), Fact)).payload
+    state = (await submit_to_node(api.node, SnapshotQuery(), Fact)).payload
     assert isinstance(state, SnapshotTaken)
     registry = CollectorRegistry(auto_describe=False)
     registry.register(NodeMetrics(state, api.node.totals, api.node.config.cluster))

@@ -38,7 +38,7 @@ from cluster.api.http import (
     json_response,
     parse_choice,
     parse_flag,
-    request_node,
+    submit_to_node,
 )
 from cluster.api.routes_streams import TopicFeeds
 from cluster.api.write_ids import parse_write_id
@@ -203,25 +203,25 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
         )
     write_id = parse_write_id(request, act, request.body)
     room_request = RoomRequest(name, act, request.body, behaviour, keep, idempotent, write_id)
-    return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
+    return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 
 
-async def close(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
+async def close_room(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Close a room and delete its state."""
     request.parameters()
     _reject_body(request, "a DELETE request")
     room_request = RoomRequest(name, "close", write_id=parse_write_id(request, "close", b""))
-    return _room_response(room_request, await request_node(api.node, room_request, RoomResponse))
+    return _room_response(room_request, await submit_to_node(api.node, room_request, RoomResponse))
 
 
 async def stream_room_events(api: ApiContext, name: str, request: HttpRequest) -> HttpResponse:
     """Stream the events that a room publishes to the client. The room can be running on any node."""
-    raise api.get_shared_instance(TopicFeeds).connect(room_topic(name), request, event)
+    raise api.get_shared_instance(TopicFeeds).connect(room_topic(name), request, encode_room_event)
 
 
 async def list_rooms(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     request.parameters()
-    return json_response(describe_rooms(await request_node(api.node, RoomsQuery(), ClusterRooms)))
+    return json_response(describe_rooms(await submit_to_node(api.node, RoomsQuery(), ClusterRooms)))
 
 
 def _parse_name(_node: ServedNode, escaped: str) -> str:
@@ -232,7 +232,7 @@ ROUTES: Final = (
     Route("/rooms", {"GET": list_rooms}, "use GET /rooms or POST /rooms/NAME"),
     Route(
         "/rooms/NAME",
-        {"POST": post_to_room, "DELETE": close},
+        {"POST": post_to_room, "DELETE": close_room},
         "use POST or DELETE with /rooms/NAME",
         _parse_name,
     ),
@@ -278,7 +278,7 @@ def _guess_media_type(reply: bytes) -> str:
     return JSON
 
 
-def event(item: BroadcastItem) -> str:
+def encode_room_event(item: BroadcastItem) -> str:
     """Encode a message that a room published as the JSON frame that its subscribers receive."""
     body: dict[str, object] = {"room": item.topic.removeprefix(room_topic("")), "node": item.origin}
     if _guess_media_type(item.payload) == JSON:

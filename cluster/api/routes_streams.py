@@ -34,7 +34,7 @@ from cluster.api.http import (
     json_response,
     parse_flag,
     percent_decode,
-    request_node,
+    submit_to_node,
 )
 from cluster.effects import KnownFlows, ScatterResult, TopicHistory
 from cluster.inputs import (
@@ -89,11 +89,13 @@ class TopicFeeds:
             raise HttpError(full.status, full.error, full.detail)
 
         def start_stream(send: Send) -> Awaitable[None]:
-            return self._feed(send, topic, encode or topic_frame, with_history=kept)
+            return self._stream_topic(send, topic, encode or topic_frame, with_history=kept)
 
         return Upgrade(start_stream, lines=True)
 
-    async def _feed(self, send: Send, topic: str, encode: Frame, *, with_history: bool) -> None:
+    async def _stream_topic(
+        self, send: Send, topic: str, encode: Frame, *, with_history: bool
+    ) -> None:
         self._count += 1
         try:
             # Check the limit again, because many clients can connect at once before any of them is
@@ -209,7 +211,7 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
     if parse_flag(
         request.parameters("apart"), "apart", "to send a separate message to each subscriber"
     ):
-        sent = await request_node(api.node, ScatterCommand(topic, request.body), ScatterResult)
+        sent = await submit_to_node(api.node, ScatterCommand(topic, request.body), ScatterResult)
         remote_messages = sum(n for node, n in sent.subscribers.items() if node != api.node.name)
         fields = {
             "subscribers": sent.subscribers,
@@ -217,7 +219,7 @@ async def publish(api: ApiContext, topic: str, request: HttpRequest) -> HttpResp
             "silent": sent.silent,
         }
         return json_response({"topic": topic, **fields})
-    item = await request_node(api.node, PublishCommand(topic, request.body), BroadcastItem)
+    item = await submit_to_node(api.node, PublishCommand(topic, request.body), BroadcastItem)
     return json_response({"topic": topic, "origin": item.origin, "number": item.number})
 
 
@@ -245,7 +247,7 @@ async def list_pipelines(api: ApiContext, _rest: str, request: HttpRequest) -> H
     stages that run on this node.
     """
     request.parameters()
-    known_flows = await request_node(api.node, FlowQuery(), KnownFlows)
+    known_flows = await submit_to_node(api.node, FlowQuery(), KnownFlows)
     flows = [_describe_pipeline(entry) for entry in known_flows.entries]
     stages = [{"flow": flow, **asdict(row)} for flow, row in known_flows.rows]
     return json_response(PipelineListJson(api.node.name, flows, stages))
@@ -258,7 +260,7 @@ async def create_pipeline(api: ApiContext, _rest: str, request: HttpRequest) -> 
         spec = _spec_decoder.decode(request.body)
     except UNDECODABLE as error:
         raise HttpError(400, "bad flow", describe_validation_error(error)) from None
-    await request_node(api.node, FlowCommand(spec), object)
+    await submit_to_node(api.node, FlowCommand(spec), object)
     return json_response({"done": True})
 
 
@@ -271,7 +273,7 @@ async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> Htt
             "must not start with a dot"
         )
         raise HttpError(400, "bad name", detail)
-    await request_node(api.node, FlowStop(name), object)
+    await submit_to_node(api.node, FlowStop(name), object)
     return json_response({"done": True})
 
 

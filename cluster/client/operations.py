@@ -37,7 +37,7 @@ failover.
 _NAME_IN: Final = {"kv": "a key", "rooms": "a room name", "topics": "a topic"}
 
 
-def _path(collection: str, name: Key, **query: object) -> str:
+def _resource_path(collection: str, name: Key, **query: object) -> str:
     check_type(_NAME_IN[collection], name, str | bytes, "str or bytes")
     parameters = {parameter: value for parameter, value in query.items() if value is not None}
     path = f"/{collection}/{quote(name, safe='')}"
@@ -57,7 +57,7 @@ def _to_json(message: object) -> bytes:
 
 
 def get(nodes: Failover, key: Key, r: int | None, *, retry: bool = True) -> Operation[ReadResult]:
-    request = Request("GET", _path("kv", key, r=r))
+    request = Request("GET", _resource_path("kv", key, r=r))
     reply = yield from nodes.send(request, "read", (200, 300, 404), PROOF_HEADER, retry=retry)
     return ReadResult(key, reply)
 
@@ -88,7 +88,7 @@ def put(
     headers = _context_headers("" if if_absent else context, if_unchanged or if_absent)
     default_type = "text/plain" if isinstance(value, str) else "application/octet-stream"
     headers["Content-Type"] = content_type if content_type is not None else default_type
-    request = Request("PUT", _path("kv", key, w=w), body, headers)
+    request = Request("PUT", _resource_path("kv", key, w=w), body, headers)
     # A repeated conditional write would fail its condition if the first attempt was applied.
     return (yield from _write(nodes, key, request, idempotent=not (if_unchanged or if_absent)))
 
@@ -98,7 +98,9 @@ def delete(
 ) -> Operation[WriteResult]:
     if context is None and not if_unchanged:
         context = (yield from get(nodes, key, None)).context
-    request = Request("DELETE", _path("kv", key, w=w), b"", _context_headers(context, if_unchanged))
+    request = Request(
+        "DELETE", _resource_path("kv", key, w=w), b"", _context_headers(context, if_unchanged)
+    )
     return (yield from _write(nodes, key, request, idempotent=not if_unchanged))
 
 
@@ -115,26 +117,32 @@ def update(
     nodes: Failover, key: Key, value_type: ValueType, change: Mapping[str, Any], w: int | None
 ) -> Operation[WriteResult]:
     check_type("change", change, Mapping, "a dict")
-    request = Request("POST", _path("kv", key, type=value_type, w=w), _to_json(dict(change)))
+    request = Request(
+        "POST", _resource_path("kv", key, type=value_type, w=w), _to_json(dict(change))
+    )
     return _write(nodes, key, request, idempotent=value_type == "set")
 
 
 def _write(
     nodes: Failover, key: Key, request: Request, *, idempotent: bool
 ) -> Operation[WriteResult]:
-    reply = yield from nodes.send(request, _effect(idempotent), (200, 201), PROOF_HEADER)
+    reply = yield from nodes.send(
+        request, _effect_for_idempotence(idempotent), (200, 201), PROOF_HEADER
+    )
     return WriteResult(key, reply)
 
 
-def _effect(idempotent: bool) -> Effect:
+def _effect_for_idempotence(idempotent: bool) -> Effect:
     return "idempotent" if idempotent else "non-idempotent"
 
 
 def open_room(
     nodes: Failover, name: str, behaviour: str | None, argument: object, keep: Keep | None
 ) -> Operation[RoomResult]:
-    path = _path("rooms", name, act="open", keep=keep, behaviour=behaviour)
-    return _room(nodes, path, b"" if argument is None else _to_json(argument), idempotent=True)
+    path = _resource_path("rooms", name, act="open", keep=keep, behaviour=behaviour)
+    return _room_operation(
+        nodes, path, b"" if argument is None else _to_json(argument), idempotent=True
+    )
 
 
 def send_to_room(
@@ -144,22 +152,28 @@ def send_to_room(
     message: object,
     idempotent: bool,
 ) -> Operation[RoomResult]:
-    path = _path("rooms", name, act=operation, again=1 if idempotent else None)
-    return _room(nodes, path, _to_json(message), idempotent=idempotent)
+    path = _resource_path("rooms", name, act=operation, again=1 if idempotent else None)
+    return _room_operation(nodes, path, _to_json(message), idempotent=idempotent)
 
 
 def close_room(nodes: Failover, name: str) -> Operation[RoomResult]:
-    return _room(nodes, _path("rooms", name, act="close"), b"", idempotent=False)
+    return _room_operation(nodes, _resource_path("rooms", name, act="close"), b"", idempotent=False)
 
 
-def _room(nodes: Failover, path: str, body: bytes, *, idempotent: bool) -> Operation[RoomResult]:
+def _room_operation(
+    nodes: Failover, path: str, body: bytes, *, idempotent: bool
+) -> Operation[RoomResult]:
     request = Request("POST", path, body)
-    reply = yield from nodes.send(request, _effect(idempotent), (200, 201, 202), ROOM_NODE_HEADER)
+    reply = yield from nodes.send(
+        request, _effect_for_idempotence(idempotent), (200, 201, 202), ROOM_NODE_HEADER
+    )
     return RoomResult(reply)
 
 
 def publish(nodes: Failover, topic: str, payload: bytes | str) -> Operation[HttpReply]:
-    return nodes.send(Request("POST", _path("topics", topic), _to_bytes(payload)), "non-idempotent")
+    return nodes.send(
+        Request("POST", _resource_path("topics", topic), _to_bytes(payload)), "non-idempotent"
+    )
 
 
 def request(nodes: Failover, raw: Request, accept: Collection[int]) -> Operation[HttpReply]:
@@ -171,7 +185,7 @@ class TopicReader:
 
     def __init__(self, nodes: Failover, topic: str, history: bool) -> None:
         self._nodes = nodes
-        path = _path("topics", topic, kept=1 if history else None)
+        path = _resource_path("topics", topic, kept=1 if history else None)
         self._request = Request("GET", path, b"", {HEARTBEAT_HEADER: "1"})
         self._seen: dict[tuple[str, int, int], None] = {}
         self._gap = False

@@ -23,7 +23,7 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     try:
         context = ssl.create_default_context(cafile=ca_file or None)
     except ssl.SSLError as error:
-        raise _unusable(
+        raise _describe_ssl_error(
             error, "the file contains no CA certificate in PEM format", ca_file
         ) from None
     # Python 3.13 and later set this flag. It rejects a CA without the key usage extension, which
@@ -39,15 +39,17 @@ def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: 
         context.load_cert_chain(cert_file, key_file or None)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
-            raise _unusable(error, "the key doesn't belong to the certificate", key_file) from None
+            raise _describe_ssl_error(
+                error, "the key doesn't belong to the certificate", key_file
+            ) from None
         try:
             ssl.create_default_context(cafile=cert_file)
         except ssl.SSLError:
-            raise _unusable(
+            raise _describe_ssl_error(
                 error, "the file contains no certificate in PEM format", cert_file
             ) from None
         reason = "the file contains no usable private key in PEM format"
-        raise _unusable(error, reason, key_file or cert_file) from None
+        raise _describe_ssl_error(error, reason, key_file or cert_file) from None
     except OSError as error:
         if error.errno not in (errno.EINVAL, errno.ENOTTY, errno.ENXIO):
             raise
@@ -55,6 +57,6 @@ def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: 
         raise OSError(error.errno, reason, key_file or cert_file) from None
 
 
-def _unusable(error: ssl.SSLError, reason: str, file: str) -> ssl.SSLError:
+def _describe_ssl_error(error: ssl.SSLError, reason: str, file: str) -> ssl.SSLError:
     """Return a copy of OpenSSL's error with a readable message and the name of the file."""
     return ssl.SSLError(error.errno, reason, file)

@@ -327,7 +327,7 @@ class Lab:
         """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.new()
         try:
-            await self._run_all([self._start_node(node, self.nodes.seeds(node.name))])
+            await self._run_all([self._start_node(node, self.nodes.seed_addresses_for(node.name))])
         except BaseException:
             # Remove the entry even on cancellation, or it would be displayed as a node.
             self.nodes.remove_node(node)
@@ -391,7 +391,7 @@ class Lab:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
             raise LabError(f"{name} is already running.", kind="already-running")
-        seeds = self.nodes.seeds(name)
+        seeds = self.nodes.seed_addresses_for(name)
         try:
             await self._run_all([self._start_node(node, seeds)])
         except LabError as error:

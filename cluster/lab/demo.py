@@ -166,7 +166,7 @@ class Demo:
             case "undo", _:
                 return await self.undo()
             case "lose", (percent,) if percent.isdecimal():
-                return await self.lab.links.lose(int(percent))
+                return await self.lab.links.set_packet_loss(int(percent))
             case "slow", (name, late_ms) if late_ms.isdecimal():
                 return await self.lab.links.slow(name, int(late_ms))
             case _:

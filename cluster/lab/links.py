@@ -191,7 +191,7 @@ class LabLinks:
         )
         return message
 
-    async def lose(self, percent: int) -> str:
+    async def set_packet_loss(self, percent: int) -> str:
         """Drop `percent` of the packets between any two nodes. A value of 0 ends the loss."""
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise LabError(

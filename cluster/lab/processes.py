@@ -450,6 +450,6 @@ class LabNodes:
             raise LabError(f"{name} is not running. Restart it first.", kind="not-running")
         return process
 
-    def seeds(self, name: NodeId) -> tuple[Address, ...]:
+    def seed_addresses_for(self, name: NodeId) -> tuple[Address, ...]:
         """Return the gossip addresses of up to `SEEDS` running nodes other than `name`."""
         return tuple(node.gossip for node in self.running() if node.name != name)[:SEEDS]

@@ -22,7 +22,7 @@ from cluster.analysis.history import (
     OperationLog,
     OperationOutcome,
     RunHistory,
-    text_of,
+    decode_value,
 )
 from cluster.analysis.masters import MasterSpan
 from cluster.facts import WorkloadCounted
@@ -94,8 +94,10 @@ class LoadHistory(OperationLog[ClientOperation]):
         self, kind: OperationKind, key: str, at: int, value: bytes = b"", read: Iterable[bytes] = ()
     ) -> ClientOperation:
         """Record the start of an operation. `read` contains the values that a write replaces."""
-        saw = self.seen(key, map(text_of, read))
-        operation = ClientOperation(0, 0, kind, key, at, value=text_of(value), dependencies=saw)
+        saw = self.seen(key, map(decode_value, read))
+        operation = ClientOperation(
+            0, 0, kind, key, at, value=decode_value(value), dependencies=saw
+        )
         self.begin(operation)
         # Treat each operation as a separate client, so that no client has concurrent operations.
         operation.client = operation.number
@@ -193,7 +195,10 @@ class Workload:
         self._loops: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        self._loops = [self._spawn(self._pace()), self._spawn(self._report_periodically())]
+        self._loops = [
+            self._spawn(self._start_operations_at_rate()),
+            self._spawn(self._report_periodically()),
+        ]
 
     async def stop(self) -> None:
         """Stop the load and close the connections. Writes in progress get the outcome "maybe"."""
@@ -221,7 +226,7 @@ class Workload:
 
     # --- operations ------------------------------------------------------------------------------
 
-    async def _pace(self) -> None:
+    async def _start_operations_at_rate(self) -> None:
         self.start_measuring_ack_gap()
         period_us = 1_000_000 / self.options.answers_per_s * (1 - self.options.reads_share)
         # Limit the catch-up after this process was paused. A burst would exceed `in_flight_max`,
@@ -329,7 +334,7 @@ class Workload:
         self, operation: ClientOperation, outcome: OperationOutcome, values: Iterable[bytes] = ()
     ) -> None:
         now = self._facts.now()
-        self.history.end(operation, outcome, now, tuple(map(text_of, values)))
+        self.history.end(operation, outcome, now, tuple(map(decode_value, values)))
 
     def _route(self) -> list[NodeAddresses]:
         """Return the nodes in the order in which one request should try them. The first node
@@ -359,7 +364,7 @@ class Workload:
         attempts, self._attempts = self._attempts, 0
         successes, self._successes = self._successes, 0
         running, now = self.history.running, self._facts.now()
-        share = running.total.share
+        share = running.total.success_rate
         outage = running.longest_outage(now, self.history.waiting_since())
         writing, waiting = self.history.writing, self.history.waiting_since(writes_only=True)
         self._facts.emit(
@@ -373,9 +378,9 @@ class Workload:
                 attempts=attempts,
                 successes=successes,
                 answered=-1.0 if share is None else share,
-                outage_us=outage.us,
+                outage_us=outage.duration_us,
                 audits=self._audits,
-                unwritten_us=writing.longest_outage(now, waiting).us,
+                unwritten_us=writing.longest_outage(now, waiting).duration_us,
             )
         )
 
@@ -402,7 +407,7 @@ class Workload:
                 if reading is None:
                     unanswered.append(key)
                     continue
-                self.history.final[key] = tuple(map(text_of, reading.values))
+                self.history.final[key] = tuple(map(decode_value, reading.values))
                 if not set(reading.values) & (before | self.ledger.acceptable_values(key)):
                     missing.append(key)
 

@@ -140,7 +140,7 @@ class QuizRoomWorkload:
         else:
             self.failed += 1
 
-    async def crash(self, room: str) -> None:
+    async def crash_room(self, room: str) -> None:
         await self._send(RoomRequest(room, "call", _encode({"crash": {}})))
 
     async def run_quiz_room(self, room: str, durability: Keep) -> int:

@@ -26,7 +26,7 @@ from cluster.values.versions import (
 PartitionCopy = dict[bytes, Versions]
 
 
-def belongs_to(config: Config, partition: int, key: bytes) -> bool:
+def key_is_in_partition(config: Config, partition: int, key: bytes) -> bool:
     """Return whether the key has a valid length and belongs to the partition."""
     if not 0 < len(key) <= config.data.key_bytes_max:
         return False
@@ -96,13 +96,13 @@ class CopyReader:
         if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
             self.request_page()
 
-    def page(self, page: CopyPage) -> None:
+    def on_page(self, page: CopyPage) -> None:
         if page.number != self.number or page.partition != self.partition or self.done:
             return
         self._copy.update(
             (key, versions)
             for key, versions in page.records
-            if belongs_to(self._out.config, page.partition, key) and is_stamped(versions)
+            if key_is_in_partition(self._out.config, page.partition, key) and is_stamped(versions)
         )
         if not page.last and page.records:
             self._after = page.records[-1][0]
@@ -150,7 +150,7 @@ class MasterCopy:
         self.master, self.term = master, term
         self._start_full_sync()
 
-    def leave(self) -> None:
+    def stop_following(self) -> None:
         """Stop following the master."""
         self.master, self._reader, self._received_seq, self.durable = NOBODY, None, -1, 0
 
@@ -188,7 +188,7 @@ class MasterCopy:
         """Store a write that the master has replicated to this node, and then call
         `callback`. `extra_writes` has additional disk writes to store at the same time.
         """
-        is_valid_key = belongs_to(self._out.config, body.partition, body.key)
+        is_valid_key = key_is_in_partition(self._out.config, body.partition, body.key)
         if not is_valid_key or not is_stamped(body.versions):
             return  # An invalid write gets no response.
         existing = self._records.load(body.partition, body.key)
@@ -214,12 +214,12 @@ class MasterCopy:
 
         self._out.persist(writes, on_stored)
 
-    def page(self, page: CopyPage, sender: NodeId) -> None:
+    def on_page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._reader
         if reader is not None and sender == reader.holder:
             if self._received_seq < 0 and page.number == reader.number:
                 self._received_seq = page.seq  # The master sends all later writes after this page.
-            reader.page(page)
+            reader.on_page(page)
 
     def _replace_partition(
         self, number: int, partition: int, copy: PartitionCopy, _seq: int

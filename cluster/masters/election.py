@@ -124,7 +124,7 @@ class Election:
         return self._out.name in self.voters and not self._promise.lost
 
     @property
-    def origin(self) -> int:
+    def data_cluster_id(self) -> int:
         """The ID of the cluster that this node's data comes from. A cluster gets a new ID each time
         it is created from scratch (see `Heartbeat.origin`).
         """
@@ -141,7 +141,7 @@ class Election:
         """Return this node's role in elections, for its snapshot."""
         established = self._promise.served or self._founders.peer_established
         required = () if established else self._founders.names[: self.needed]
-        names, conflicts = self._founders.names, self._founders.conflicts()
+        names, conflicts = self._founders.names, self._founders.conflicting_nodes()
         return VotingState(names, self._get_role(), established, required, conflicts)
 
     def _get_role(self) -> VoterRole:
@@ -202,7 +202,7 @@ class Election:
         if promise != self._promise:
             self._save(promise)
 
-    def mark_served(self, synced_voters_mask: int = 0) -> None:
+    def record_master_served(self, synced_voters_mask: int = 0) -> None:
         """Record that a master has served requests.
 
         `synced_voters_mask` is a bit mask of voters that have stored a complete copy of the data. These
@@ -214,7 +214,7 @@ class Election:
                 replace(promise, served=True, enrolled=promise.enrolled | synced_voters_mask)
             )
 
-    def mask_of(self, names: Iterable[NodeId]) -> int:
+    def voter_bitmask(self, names: Iterable[NodeId]) -> int:
         """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
         return sum(self._bits.get(name, 0) for name in names)
 
@@ -343,12 +343,16 @@ class Election:
         if sum(vote.intact for vote in granted.values()) >= self.needed:
             return "majority"
         if self._founded or self._founders.peer_established:
-            return "unanimous" if granted.keys() == self.voters and self._may_resume() else None
-        if self.first_founders <= granted.keys() and not self._founders.conflicts():
+            return (
+                "unanimous"
+                if granted.keys() == self.voters and self._may_resume_as_master()
+                else None
+            )
+        if self.first_founders <= granted.keys() and not self._founders.conflicting_nodes():
             return "founding"
         return None
 
-    def _may_resume(self) -> bool:
+    def _may_resume_as_master(self) -> bool:
         """Return whether the cluster can safely resume from the voters' disks. Together, the disks
         must contain every acknowledged write.
         """
@@ -356,7 +360,7 @@ class Election:
         for vote in self._votes.values():
             enrolled |= vote.enrolled
         if not enrolled and self.has_any_master_served:
-            enrolled = self.mask_of(self.voters)  # Earlier releases don't track enrollment.
+            enrolled = self.voter_bitmask(self.voters)  # Earlier releases don't track enrollment.
         lost = [
             vote
             for name, vote in self._votes.items()

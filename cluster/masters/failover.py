@@ -99,8 +99,10 @@ class Failover(ForwardingPolicy):
             self._last_contact_at = now
         self._ticked_at = now
         if self._is_master:
-            self._writes.heartbeat()
-        elif now - self._last_contact_at >= self._config.failover_after_us * (1 + self._rank()):
+            self._writes.send_heartbeat()
+        elif now - self._last_contact_at >= self._config.failover_after_us * (
+            1 + self._succession_rank()
+        ):
             previous_master = self._master
             self._become_master(
                 f"{previous_master} stopped sending heartbeats"
@@ -109,7 +111,7 @@ class Failover(ForwardingPolicy):
             )
         self._schedule_tick()
 
-    def _rank(self) -> int:
+    def _succession_rank(self) -> int:
         """Return this node's position in the line of succession to the master. The position is the
         number of live nodes whose names sort earlier, not counting the current master.
 
@@ -125,12 +127,12 @@ class Failover(ForwardingPolicy):
         self._term += 1
         term = self._term
         self._master, self._is_master = self._out.name, True
-        self._copy.leave()
+        self._copy.stop_following()
         self._writes.begin(term)
         self._out.persist((PutMeta(_TERM_KEY, str(term).encode()),))
         self._out.emit(MasterChosen(self._master, term, reason))
         self._out.emit(TermBegan(term))
-        self._writes.heartbeat()
+        self._writes.send_heartbeat()
 
     def _follow(self, master: NodeId, term: int, reason: str) -> None:
         if self._is_master:
@@ -205,6 +207,6 @@ class Failover(ForwardingPolicy):
                     if page is not None:
                         self._out.send(sender, self._members.address(sender), "stream", page)
             case CopyPage():
-                self._copy.page(body, sender)
+                self._copy.on_page(body, sender)
             case _:
                 pass  # The master doesn't wait for its followers, and there are no elections.

@@ -273,7 +273,7 @@ class Majority(ForwardingPolicy):
             )
         else:
             self._maybe_serve()
-            self._writes.heartbeat()
+            self._writes.send_heartbeat()
 
     # --- becoming master and stepping down ------------------------------------------------------
 
@@ -284,7 +284,7 @@ class Majority(ForwardingPolicy):
     def _on_elected(self) -> None:
         """Start recovering the data of a majority after winning an election."""
         election = self._election
-        self._copy.leave()
+        self._copy.stop_following()
         self._elected = True
         self._origin = election.choose_cluster_id()
         needed = len(election.voters) if election.quorum == "unanimous" else election.needed
@@ -310,7 +310,7 @@ class Majority(ForwardingPolicy):
             self._merging = True
             self._out.set_timer(("policy", "read"), self._out.now)
 
-    def _merge(self) -> None:
+    def _persist_recovered_data(self) -> None:
         """Persist the recovered data, and start serving once a majority has all of it."""
         recovery, self._recovery, self._merging = self._recovery, None, False
         if recovery is None:
@@ -330,7 +330,7 @@ class Majority(ForwardingPolicy):
                 return
             self._election.mark_copy_complete(self._origin)
             self._synced_voters.add(self._out.name)
-            self._writes.heartbeat()
+            self._writes.send_heartbeat()
             self._maybe_serve()
 
         self._out.persist(writes, on_stored)
@@ -349,7 +349,7 @@ class Majority(ForwardingPolicy):
         recorded = election.intact_on_disk and election.first_founders <= self._synced_voters
         if recorded or election.has_any_master_served:
             self._serves = self._writes.serves = True
-            election.mark_served(election.mask_of(self._synced_voters))
+            election.record_master_served(election.voter_bitmask(self._synced_voters))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -429,14 +429,14 @@ class Majority(ForwardingPolicy):
             if not op.answered:
                 self._execute(op)
         if self._merging:
-            self._merge()
+            self._persist_recovered_data()
 
     def _execute(self, op: Operation) -> None:
         match op.request:
             case GetRequest():
                 if self._round_at != self._out.now:
                     self._round_at = self._out.now
-                    self._writes.heartbeat()
+                    self._writes.send_heartbeat()
                 self._read_index.wait(op, self._writes.round)
                 self._finish_confirmed_reads()
             case request:
@@ -479,10 +479,10 @@ class Majority(ForwardingPolicy):
                 self._on_copy_request(body, sender)
             case CopyPage():
                 if self._recovery is not None:
-                    self._recovery.page(body, sender)
+                    self._recovery.on_page(body, sender)
                     self._recover()
                 else:
-                    self._copy.page(body, sender)
+                    self._copy.on_page(body, sender)
 
     def _on_vote_request(self, body: VoteRequest, sender: NodeId) -> None:
         election = self._election
@@ -517,7 +517,7 @@ class Majority(ForwardingPolicy):
                 election.mark_copy_complete(body.origin)  # A new cluster has no data to copy.
             self._mark_intact_if_synced()
         if body.serves:
-            election.mark_served(body.enrolled)
+            election.record_master_served(body.enrolled)
             if body.voters:
                 self._members.founders.save()
         copy.on_heartbeat(body.seq)
@@ -560,7 +560,7 @@ class Majority(ForwardingPolicy):
             return  # Only a heartbeat shows the master's founders and origin. The copy will include this write.
         self._last_contact_at = self._out.now
         self._postpone_candidacy()
-        election.mark_served()
+        election.record_master_served()
         address, counts = self._members.address(sender), election.may_acknowledge(sender)
 
         def on_stored(error: str) -> None:
@@ -610,7 +610,9 @@ class Majority(ForwardingPolicy):
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)
                     if self._serves:
-                        self._election.mark_served(self._election.mask_of(self._synced_voters))
+                        self._election.record_master_served(
+                            self._election.voter_bitmask(self._synced_voters)
+                        )
                     self._maybe_serve()
                 self._finish_confirmed_reads()
             case Accepted():

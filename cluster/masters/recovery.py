@@ -73,10 +73,10 @@ class Recovery:
         for reader in self._readers.values():
             reader.retry_timed_out_page()
 
-    def page(self, page: CopyPage, sender: NodeId) -> None:
+    def on_page(self, page: CopyPage, sender: NodeId) -> None:
         reader = self._readers.get(sender)
         if reader is not None:
-            reader.page(page)
+            reader.on_page(page)
 
     @property
     def is_complete(self) -> bool:

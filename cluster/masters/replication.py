@@ -226,7 +226,7 @@ class MasterWrites:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
         self._writes, self._keys = {}, {}
 
-    def heartbeat(self) -> int:
+    def send_heartbeat(self) -> int:
         """Send a heartbeat to all members and return its round number."""
         self.round += 1
         body = self.make_heartbeat(self.term, self.seq, self.round, self.serves)

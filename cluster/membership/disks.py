@@ -109,7 +109,7 @@ class DiskCommitCounts:
         """Callback that sends a push/pull to a peer."""
         self._reported: dict[NodeId, _ReportedCommits] = {}
 
-    def known(self, claim: Claim) -> int:
+    def highest_commit_count(self, claim: Claim) -> int:
         """Return the highest commit count that this member's disk has reported, or 0."""
         reported = self._reported.get(claim.name)
         return reported.highest if reported is not None and reported.disk == claim.disk else 0

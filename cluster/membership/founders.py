@@ -89,7 +89,7 @@ class FoundingVoters:
 
         self._out.persist((PutMeta(SAVED_FOUNDERS, self._blob),), on_stored)
 
-    def differ(self, view: PushPull) -> bool:
+    def has_other_voters(self, view: PushPull) -> bool:
         """Return whether the sender of a push/pull message has a different list of voters."""
         return view.founders is not None and view.founders != self.names
 
@@ -118,7 +118,7 @@ class FoundingVoters:
         lifetime_us = self._out.config.membership.reconnect_max_us + CONFLICT_MARGIN_US
         self._conflicts[name] = self._out.now + lifetime_us
 
-    def conflicts(self) -> tuple[NodeId, ...]:
+    def conflicting_nodes(self) -> tuple[NodeId, ...]:
         """Return the nodes that recently reported a different list of voters."""
         return tuple(sorted(n for n, until in self._conflicts.items() if until > self._out.now))
 

@@ -171,7 +171,7 @@ class ViewExchange:
             view = self._make_view(is_reply=True, joins=body.joins, at=body.at)
             if sender_claim is not None:
                 known, earlier = (
-                    self._disks.known(sender_claim),
+                    self._disks.highest_commit_count(sender_claim),
                     self._disks.commit_count_before_restart(sender_claim),
                 )
                 view = replace(view, known_commits=known, earlier_commits=earlier)
@@ -190,7 +190,9 @@ class ViewExchange:
         if sender_claim is not None:
             self._disks.record_commits(sender_claim, body.commits)
         for claim in body.claims:
-            self._members.learn(claim, "gossip" if claim.name == sender else "pushpull", sender)
+            self._members.apply_peer_update(
+                claim, "gossip" if claim.name == sender else "pushpull", sender
+            )
         if body.whole and self._members.replaced.mark_recovered(sender):
             self.on_all_whole()
 
@@ -213,7 +215,9 @@ class ViewExchange:
         """
         founders, sender = self._members.founders, packet.sender
         if not (view.joins or packet.identity == self._out.identity):
-            self.refuse(packet, source)  # An unrelated cluster has reached this address.
+            self.reject_other_cluster(
+                packet, source
+            )  # An unrelated cluster has reached this address.
             return
         founders.record_conflict(sender)
         if not view.answer:
@@ -223,7 +227,7 @@ class ViewExchange:
         elif view.established and not self._is_cluster_established():
             founders.halt_as_newcomer(view.founders or (), sender)
 
-    def refuse(self, packet: Packet, source: Address) -> None:
+    def reject_other_cluster(self, packet: Packet, source: Address) -> None:
         """Reject a member list exchange from a node of another cluster. The response contains this
         cluster's ID and an empty member list.
         """

@@ -197,7 +197,7 @@ class Membership:
         if commits and claim is not None and claim.epoch == self._current_sender[1]:
             self.disks.record_commits(claim, commits)
 
-    def learn(self, claim: Claim, via: Via, sender: NodeId) -> None:
+    def apply_peer_update(self, claim: Claim, via: Via, sender: NodeId) -> None:
         """Apply a membership update from a peer if it is plausible and newer than the stored
         record.
         """
@@ -249,7 +249,7 @@ class Membership:
         since, name = min(left, default=(self._out.now, self.me))
         if name == self.me or self._out.now - since < LEFT_RETENTION_US:
             return False
-        self._drop(name)
+        self._remove_member(name)
         return True
 
     def _is_epoch_plausible(self, claim: Claim) -> bool:
@@ -315,7 +315,7 @@ class Membership:
             self._out.emit(SuspicionRefuted(raised.incarnation, claim.state, claim.accuser))
             self._store_claim(raised)
             self.rumours.add(raised)
-            self.health.change(+1, "refuted")
+            self.health.adjust_score(+1, "refuted")
             self.on_accused(source)
         elif claim.state is not MemberState.ALIVE:
             self.on_accused(source)
@@ -392,9 +392,9 @@ class Membership:
         """
         lost = sorted((c.epoch, c.name) for c in self.claims.values() if c.forgotten)
         for _, name in lost[: max(0, len(lost) - FORGOTTEN_MAX)]:
-            self._drop(name)
+            self._remove_member(name)
 
-    def _drop(self, name: NodeId) -> None:
+    def _remove_member(self, name: NodeId) -> None:
         self.roster.remove_member(name)
         for table in (self.since, self.last_heard):
             table.pop(name, None)
@@ -509,7 +509,7 @@ class Membership:
         self._announce_own_claim(replace(own, incarnation=own.incarnation + 1, draining=on))
         self.on_ring_changed()
 
-    def move(self, gossip: Address, http_address: Address) -> None:
+    def announce_addresses(self, gossip: Address, http_address: Address) -> None:
         """Announce new gossip and HTTP addresses for this node."""
         own = self.own_claim
         if (own.gossip, own.http_address) == (gossip, http_address) or self.leaving:

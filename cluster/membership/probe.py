@@ -208,7 +208,7 @@ class Prober:
         self._remove_probe(probe)
         self._out.cancel_timer(("ping", str(ack.number)))
         self._out.cancel_timer(("probed", str(ack.number)))
-        self._health.change(-1, "answered")
+        self._health.adjust_score(-1, "answered")
         if sender == ack.target:
             self._members.record_round_trip(ack.target, self._out.now - probe.started)
         else:
@@ -281,9 +281,9 @@ class Prober:
         that shows that this node's network works.
         """
         if not probe.responses_expected:
-            self._health.change(+1, "failed")
+            self._health.adjust_score(+1, "failed")
         elif len(probe.nacked) < probe.responses_expected:
-            self._health.change(probe.responses_expected - len(probe.nacked), "unheard")
+            self._health.adjust_score(probe.responses_expected - len(probe.nacked), "unheard")
 
     # --- gossip -------------------------------------------------------------------------------
 

@@ -212,7 +212,7 @@ class LocalHealth:
         self._config = config
         self.score = 0
 
-    def change(self, delta: int, reason: HealthReason) -> None:
+    def adjust_score(self, delta: int, reason: HealthReason) -> None:
         """Add `delta` to the score, within its limits, and report any change."""
         old = self.score
         self.score = max(0, min(self._config.health_max, old + delta))
@@ -226,7 +226,7 @@ class LocalHealth:
         `health_lag_us`.
         """
         if lag_us > self._config.health_lag_us:
-            self.change(+1, "late")
+            self.adjust_score(+1, "late")
 
     @property
     def probe_period_us(self) -> int:

@@ -279,7 +279,7 @@ class RoomClaims:
             self._discard_closed_handoffs(claim, response.versions.context)
         highest = max((c.token for c in records), default=NO_TOKEN)
         process = self._runner.running.get(claim.name)
-        if self._must_recall(claim, highest, process):
+        if self._needs_handoff_from_owner(claim, highest, process):
             self._request_handoff(claim, highest)
         elif not (records or claim.handoffs or process) and not self._is_absence_conclusive(
             claim, response
@@ -320,7 +320,9 @@ class RoomClaims:
         config, owners = self._out.config, self._runner.homes.owners(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
-    def _must_recall(self, claim: RoomClaim, highest: Token, process: RoomProcess | None) -> bool:
+    def _needs_handoff_from_owner(
+        self, claim: RoomClaim, highest: Token, process: RoomProcess | None
+    ) -> bool:
         if highest.node in ("", self._out.name) or highest == claim.stopped_token:
             return False
         if process is not None and highest <= process.token:
@@ -731,7 +733,7 @@ class RoomClaims:
                 reason = claim.last_error or "its process has not started yet"
                 refusal = Refusal(503, "not started", f"not applied: {claim.name}: {reason}"[:256])
                 self._runner.respond(message.caller, refusal)
-            home = self._runner.homes.home(claim.name)
+            home = self._runner.homes.assigned_node(claim.name)
             if home not in (self._out.name, None) and claim.name not in self._runner.running:
                 self.abandon_acquisition(claim, make_redirect_refusal(home))
             elif claim.step == "bringing" and claim.due <= now:
@@ -741,7 +743,7 @@ class RoomClaims:
         self._start_queued_attempts()
         return bool(self.open)
 
-    def rows(self) -> list[RoomRow]:
+    def status_rows(self) -> list[RoomRow]:
         """Return a status entry for each room that is starting on this node. The `behaviour` field
         is empty if this node doesn't store the room's record.
         """

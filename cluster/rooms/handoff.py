@@ -59,7 +59,7 @@ class Handoffs:
         homes, own_name = self._runner.homes, self._out.name
         self._queued.clear()
         for process in self._runner.running.values():
-            home = homes.partition_home(process.partition)
+            home = homes.assigned_node_of_partition(process.partition)
             if process.name in self._moving:
                 if home != process.to:
                     self._change_destination(process, home)
@@ -97,7 +97,7 @@ class Handoffs:
             if len(self._moving) >= self._config.moves_parallel or self._budget < 1:
                 break
             process = self._runner.running.get(name)
-            home = self._runner.homes.home(name)
+            home = self._runner.homes.assigned_node(name)
             if process is None or home in (self._out.name, None):
                 del self._queued[name]
             elif (
@@ -210,7 +210,7 @@ class Handoffs:
         now = self._out.now
         for process in list(self._moving.values()):
             if not self._runner.homes.is_reachable(process.to):
-                self._change_destination(process, self._runner.homes.home(process.name))
+                self._change_destination(process, self._runner.homes.assigned_node(process.name))
             elif process.handoff_at and now - process.handoff_at >= self._config.move_timeout_us:
                 self._send_state(process)
         return self.start_queued()

@@ -139,7 +139,7 @@ class RoomProcess(Struct):
     """The receipts of the requests that `state` includes."""
 
     @property
-    def dirty(self) -> bool:
+    def has_unsaved_changes(self) -> bool:
         is_changed = self.keep == "checkpoint" and self.state is not self.saved_state
         return is_changed or not self.stored or self.calls.must_save
 
@@ -154,7 +154,7 @@ class RoomProcess(Struct):
     def callback_context(self, now: int) -> CallbackContext:
         return CallbackContext(now, self.name, self.token.actor)
 
-    def step(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
+    def handle_message(self, message: QueuedMessage, now: int) -> CallbackResult[Any]:
         """Pass one message to the behaviour and return the result. The caller treats any exception
         except `UnknownMessageError` as a crash.
         """
@@ -183,7 +183,7 @@ class RoomProcess(Struct):
         if merged != self.state:
             self.state = merged
 
-    def row(self) -> RoomRow:
+    def status_row(self) -> RoomRow:
         return RoomRow(
             self.name,
             self.behaviour.name,

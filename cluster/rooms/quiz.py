@@ -349,14 +349,14 @@ def short_quiz(room: str, durability: Keep) -> tuple[RoomRequest, ...]:
     """Return the requests for a short sample quiz. They open a quiz room, ask one question and
     submit an answer for each player. `durability` is the room's durability setting.
     """
-    calls = (ASK, *(answer(player) for player in range(1, PLAYERS + 1)))
+    calls = (ASK, *(encode_answer(player) for player in range(1, PLAYERS + 1)))
     return (
         RoomRequest(room, "open", b"{}", keep=durability, again=True),
         *(RoomRequest(room, "call", call, again=True) for call in calls),
     )
 
 
-def answer(player: int) -> bytes:
+def encode_answer(player: int) -> bytes:
     return b'{"answer": {"player": "player %d", "question": %d, "choice": 0}}' % (player, NUMBER)
 
 

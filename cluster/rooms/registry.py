@@ -50,11 +50,11 @@ class RoomPlacement:
         """Return the number of nodes that own the room's record."""
         return len(self._placement.ring.owners[self.partition(room)])
 
-    def home(self, room: str) -> NodeId | None:
+    def assigned_node(self, room: str) -> NodeId | None:
         """Return the node that should run the room, or None if no node is available."""
-        return self.partition_home(self.partition(room))
+        return self.assigned_node_of_partition(self.partition(room))
 
-    def partition_home(self, partition: int) -> NodeId | None:
+    def assigned_node_of_partition(self, partition: int) -> NodeId | None:
         if self._cached_view != self.view:
             self._cached_view = self.view
             self._cache.clear()

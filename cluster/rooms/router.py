@@ -136,7 +136,7 @@ class RoomRouter:
         return None
 
     def _route(self, number: int, call: OpenCall) -> None:
-        home = call.hint or self._homes.home(call.request.room) or NOBODY
+        home = call.hint or self._homes.assigned_node(call.request.room) or NOBODY
         call.hint = NOBODY
         if home == NOBODY or (home != self._out.name and not self._homes.is_reachable(home)):
             call.retry_at = self._out.now + self._config.tick_us

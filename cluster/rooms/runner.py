@@ -255,7 +255,7 @@ class RoomRunner:
             self.apply_result_and_reply(process, message, CallbackResult(process.state, reply))
             return
         try:
-            result = process.step(message, now)
+            result = process.handle_message(message, now)
         except UnknownMessageError as error:
             self.respond(
                 message.caller, Refusal(400, "not understood", f"not applied: {error}"[:256])
@@ -291,7 +291,7 @@ class RoomRunner:
             self.respond(message.caller, RoomResponse(b"", self._out.name, process.token))
             return
         waiter = WaitingReply(message.caller, reply, message.at)
-        if process.dirty or process.writing:
+        if process.has_unsaved_changes or process.writing:
             process.waiting.append(waiter)
         else:
             self._reply(process, [waiter])
@@ -317,7 +317,7 @@ class RoomRunner:
         for payload in events:
             self.on_publish(process.name, payload)
 
-    def timer(self, room: str, timer_name: str) -> None:
+    def on_timer(self, room: str, timer_name: str) -> None:
         """Handle the expiry of a room's timer. The timer is ignored if the room isn't currently
         serving requests. This is safe because all timers are recreated before the room resumes.
         """
@@ -347,7 +347,7 @@ class RoomRunner:
         """
         if self.running.get(process.name) is not process or process.writing:
             return
-        if not process.dirty:
+        if not process.has_unsaved_changes:
             waiting, process.waiting = process.waiting, []
             events, process.events = process.events, []
             self.publish(process, events)
@@ -426,7 +426,7 @@ class RoomRunner:
                 self._delete_room_record(process)
             elif process.reread:
                 self.on_conflict(process)
-            elif process.dirty:
+            elif process.has_unsaved_changes:
                 self.flush(process)
         if process.close_request is None and not process.writing:
             self.on_written(process)
@@ -544,7 +544,7 @@ class RoomRunner:
         cutoff = now - self.config.call_timeout_us
         for process in list(self.running.values()):
             idle = process.status == "serving" and not process.reread
-            if idle and not (process.load or process.dirty or process.events):
+            if idle and not (process.load or process.has_unsaved_changes or process.events):
                 continue
             busy = True
             for message in pop_expired(process.queue, cutoff):

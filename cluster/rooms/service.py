@@ -147,7 +147,7 @@ class RoomService:
         if self.supports_rooms:
             self._out.set_timer(SCAN, self._out.now)
 
-    def timer(self, key: TimerKey) -> None:
+    def on_timer(self, key: TimerKey) -> None:
         match key:
             case ["tick"]:
                 self._ticking = False
@@ -192,7 +192,7 @@ class RoomService:
         self._watch_due = now + self._config.watch_us
         for topic in self._topics.subscribers.topics_with_prefix(ROOM_TOPICS):
             room = topic.removeprefix(ROOM_TOPICS)
-            home = self.homes.home(room)
+            home = self.homes.assigned_node(room)
             if home == self._out.name:
                 self._on_remote_subscription(room)
             elif home is not None and re.fullmatch(ROOM_NAME_PATTERN, room):
@@ -228,7 +228,7 @@ class RoomService:
         for name, known in list(self.registry):
             if name in self.running or known.failed or name in self.claims.open:
                 continue
-            if self.homes.partition_home(known.partition) == own_name:
+            if self.homes.assigned_node_of_partition(known.partition) == own_name:
                 self.claims.start(name, "died")
         self._schedule_tick()
 
@@ -344,7 +344,7 @@ class RoomService:
         if not self.supports_rooms or self._members.leaving:
             self.runner.respond(caller, make_redirect_refusal(None))
             return
-        home = self.homes.home(request.room)
+        home = self.homes.assigned_node(request.room)
         if request.room in self.running or home == self._out.name:
             self._deliver_locally(caller, request, fence)
         else:
@@ -356,7 +356,9 @@ class RoomService:
             ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
             self._out.send(sender, self._members.address(sender), "stream", ack)
             return
-        is_home = self.homes.home(handoff.room) == self._out.name and not self._members.leaving
+        is_home = (
+            self.homes.assigned_node(handoff.room) == self._out.name and not self._members.leaving
+        )
         if not (self.supports_rooms and is_home):
             reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
@@ -371,7 +373,7 @@ class RoomService:
             if claim is None or claim.step == "bringing":
                 not_here = RoomNotHere(room, token)
                 self._out.send(sender, self._members.address(sender), "stream", not_here)
-        elif self.homes.home(room) == sender:
+        elif self.homes.assigned_node(room) == sender:
             self.handoffs.enqueue(process)
             self.handoffs.start_queued()
         # Otherwise, the nodes' views differ. That lasts until one view changes or the room is
@@ -385,7 +387,7 @@ class RoomService:
         """
         if process.token_floor >= process.token.number:
             self.runner.fence_off_process(process, Token(process.token_floor))
-        if self.homes.home(process.name) in (self._out.name, None):
+        if self.homes.assigned_node(process.name) in (self._out.name, None):
             self.claims.start(process.name, "merged")
         else:
             self.handoffs.enqueue(process)
@@ -403,7 +405,7 @@ class RoomService:
             self._verify_ownership(process)
         self._schedule_tick()
 
-    def pulse(self) -> None:
+    def on_periodic_report(self) -> None:
         """Handle the node's periodic report, which is late if the node has been paused."""
         if self._was_paused():
             self.on_process_paused()
@@ -505,7 +507,9 @@ class RoomService:
         """Return the status of this node's rooms. The list includes rooms that are running or
         starting here, and stopped rooms that are assigned to this node.
         """
-        rows = [process.row() for process in self.running.values()] + self.claims.rows()
+        rows = [
+            process.status_row() for process in self.running.values()
+        ] + self.claims.status_rows()
         if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
             # The rooms can be read, but a change can't reach a write quorum.
             rows = [replace(r, blocked=r.keep in ("", "checkpoint")) for r in rows]
@@ -529,7 +533,10 @@ class RoomService:
         for name, known in self.registry:
             if not known.failed and known.behaviour in BEHAVIOURS:
                 continue
-            if name in self.running or self.homes.partition_home(known.partition) != own_name:
+            if (
+                name in self.running
+                or self.homes.assigned_node_of_partition(known.partition) != own_name
+            ):
                 continue
             row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
             if known.failed:
@@ -559,7 +566,7 @@ class RoomService:
         )
 
     def take_counts(self) -> RoomCounts:
-        return self.runner.take_counts(len(self.claims.rows()))
+        return self.runner.take_counts(len(self.claims.status_rows()))
 
     def describe_pending_handoff(self) -> str:
         """Describe the room that this node must still hand off before it can leave the cluster.
@@ -570,6 +577,6 @@ class RoomService:
         process = next(iter(self.running.values()))
         more = f" and {len(self.running) - 1} more" if len(self.running) > 1 else ""
         return (
-            f"{process.to or self.homes.home(process.name) or 'a node'} to take over room "
+            f"{process.to or self.homes.assigned_node(process.name) or 'a node'} to take over room "
             f"{process.name}{more}"
         )

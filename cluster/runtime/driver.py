@@ -331,9 +331,9 @@ class Driver:
 
     def _report_measurements(self) -> None:
         sent, self._datagrams.bytes_out = self._datagrams.bytes_out, 0
-        by_kind = self._datagrams.sent_bytes.take()
+        by_kind = self._datagrams.sent_bytes.take_counts()
         if self._links is not None:
-            for kind, size in self._links.sent_bytes.take().items():
+            for kind, size in self._links.sent_bytes.take_counts().items():
                 by_kind[kind] = by_kind.get(kind, 0) + size
                 sent += size
         if self._keyring is not None:

@@ -123,7 +123,7 @@ class SimulatedCluster:
         names = tuple(node.name for node in nodes)
         return ring.members == build_layout(config.architecture, config.ring, names).members
 
-    def one_master(self) -> bool:
+    def has_one_master(self) -> bool:
         """Return whether the nodes agree on a single master. In a masterless cluster, return
         whether no node acts as master.
         """
@@ -143,7 +143,7 @@ class SimulatedCluster:
     def hints_delivered(self) -> bool:
         """Return whether no node has a pending hint, either in memory or on disk."""
         return not any(
-            node.hints.depths() or self.world.hosts[node.name].disk.durable.hints
+            node.hints.counts_by_target() or self.world.hosts[node.name].disk.durable.hints
             for node in self.running()
         )
 

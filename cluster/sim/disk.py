@@ -32,7 +32,7 @@ from cluster.values.versions import Record, merkle_leaf_range
 SYNC_US: Final = (200, 2_000)
 """Minimum and maximum duration of a commit, typical of a disk with a battery-backed cache."""
 
-position = lru_cache(maxsize=65_536)(versions.position)
+position = lru_cache(maxsize=65_536)(versions.scan_position)
 """Cached version of `versions.position`, because binary searches call it repeatedly."""
 
 
@@ -75,7 +75,7 @@ class DiskTables:
                     self.hints.clear()
                     self._order.clear()
 
-    def ordered(self, partition: int) -> list[bytes]:
+    def keys_in_hash_order(self, partition: int) -> list[bytes]:
         """Return a partition's keys in hash order. The caller must not modify the list."""
         order = self._order.get(partition)
         if order is None:
@@ -147,7 +147,9 @@ class Disk:
 
     def record_keys(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every durable record, in storage order."""
-        return [(p, k) for p in sorted(self.durable.records) for k in self.durable.ordered(p)]
+        return [
+            (p, k) for p in sorted(self.durable.records) for k in self.durable.keys_in_hash_order(p)
+        ]
 
     def corrupt_keys(self) -> list[tuple[int, bytes]]:
         """Return the (partition, key) of every corrupt record, sorted."""
@@ -189,7 +191,7 @@ class Disk:
         return 0, lost
 
     @property
-    def waiting(self) -> bool:
+    def has_queued_writes(self) -> bool:
         """Whether any writes are waiting for the next commit."""
         return bool(self._queued)
 
@@ -235,7 +237,7 @@ class Disk:
         """
         page: list[tuple[bytes, Record]] = []
         size = 0
-        order = self._visible.ordered(partition)
+        order = self._visible.keys_in_hash_order(partition)
         first, end = merkle_leaf_range(leaf, leaves)
         begin = max(first, position(after)) if after else first
         start = bisect_right(order, begin, key=position) if begin else 0

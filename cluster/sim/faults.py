@@ -3,7 +3,7 @@
 An episode injects one fault and heals it later. Episodes are numbered in time order, and any subset
 of them is a valid schedule, which allows a failing run to be shrunk.
 
-The durability guarantees assume that fewer than W nodes lose data. Only the nodes from `victims`
+The durability guarantees assume that fewer than W nodes lose data. Only the nodes from `nodes_allowed_to_lose_data`
 therefore ever lose a disk or a record, so one of the W replicas of every acknowledged write
 survives.
 
@@ -56,7 +56,7 @@ class Episode(Struct, frozen=True):
     """
 
     @property
-    def ends(self) -> int:
+    def ends_at_us(self) -> int:
         return self.at + self.duration_us
 
     def line(self) -> str:
@@ -72,7 +72,7 @@ def node_names(nodes: int) -> list[str]:
     return [f"n{index}" for index in range(1, nodes + 1)]
 
 
-def victims(options: WorldOptions) -> tuple[str, ...]:
+def nodes_allowed_to_lose_data(options: WorldOptions) -> tuple[str, ...]:
     """Choose the nodes that are allowed to lose data in this simulation. There is one fewer of them
     than the write quorum, so at least one replica of every write survives.
     """
@@ -95,7 +95,7 @@ def _random_kill_args(options: WorldOptions, rng: Random, _next_node: int) -> Dr
     return random_node(options, rng), (), int(rng.random() < 0.3)
 
 
-def _draw_node(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_node_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), 0
 
 
@@ -105,31 +105,31 @@ def _random_partition_args(options: WorldOptions, rng: Random, _next_node: int) 
     return side[0], tuple(side[1:]), 0
 
 
-def _draw_cut(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_cut_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     a, b = rng.sample(node_names(options.nodes), 2)
     return a, (b,), int(rng.random() < 0.4)
 
 
-def _draw_loss(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_loss_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(50, 900)
 
 
-def _draw_delay(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_delay_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(2, 400) * MS
 
 
-def _draw_victim(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    candidates = victims(options)
+def _random_data_loss_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+    candidates = nodes_allowed_to_lose_data(options)
     roll = rng.random()
     return (candidates[int(roll * len(candidates))] if candidates else ""), (), 0
 
 
-def _draw_corruption(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    subject, peers, _ = _draw_victim(options, rng, _next_node)
+def _random_corruption_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+    subject, peers, _ = _random_data_loss_args(options, rng, _next_node)
     return subject, peers, rng.randint(1, 5)
 
 
-def _draw_slow_disk(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
+def _random_slow_disk_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     return random_node(options, rng), (), rng.randint(5, 400) * MS
 
 
@@ -212,7 +212,7 @@ class FaultEpisodeInjector:
         start = self._world.now
         for episode in self._episodes:
             self._world.at(start + episode.at, lambda e=episode: self.begin(e))
-        self._world.after(REVIVE_US, self._revive)
+        self._world.after(REVIVE_US, self._restart_exited_nodes)
 
     def heal(self) -> None:
         """Heal all active faults, restart the nodes that are down, and inject no further faults."""
@@ -249,9 +249,9 @@ class FaultEpisodeInjector:
         """Whether no fault is active and no node is leaving."""
         return not self._active and not self._leaving
 
-    def _revive(self) -> None:
+    def _restart_exited_nodes(self) -> None:
         """Restart the nodes that exited on their own, as a process supervisor would."""
-        self._world.after(REVIVE_US, self._revive)
+        self._world.after(REVIVE_US, self._restart_exited_nodes)
         for name in [n for n in self._leaving if self._world.host(n).node is None]:
             self._leaving.remove(name)
             if self._world.host(name).disk.meta("left"):
@@ -359,7 +359,7 @@ class FaultEpisodeInjector:
         """Kill the node that the fault targets, and ask the other nodes to remove it from the
         cluster permanently.
 
-        When the node returns with its old disk, the cluster rejects it and `_revive` erases the
+        When the node returns with its old disk, the cluster rejects it and `_restart_exited_nodes` erases the
         disk.
         """
         self.kill(episode)
@@ -506,7 +506,7 @@ class FaultEpisodeInjector:
         self._update_clock(episode.subject)
         self._emit_healed("skew", episode.subject)
 
-    def rot(self, episode: Episode) -> None:
+    def corrupt_records(self, episode: Episode) -> None:
         """Corrupt random records on the node's disk. They stay corrupt until they are rewritten."""
         disk = self._world.host(episode.subject).disk
         record_keys = disk.record_keys()
@@ -597,26 +597,36 @@ def _no_heal(_injector: FaultEpisodeInjector, _episode: Episode) -> None:
 _Injector = FaultEpisodeInjector
 SIMULATED_FAULTS: Final[dict[LastingFault, FaultHandlers]] = {
     "kill": FaultHandlers(_random_kill_args, _Injector.kill, _Injector.restart),
-    "pause": FaultHandlers(_draw_node, _Injector.pause, _Injector.resume),
+    "pause": FaultHandlers(_random_node_args, _Injector.pause, _Injector.resume),
     "partition": FaultHandlers(
         _random_partition_args, _Injector.inject_link_fault, _Injector.heal_link_fault
     ),
-    "cut": FaultHandlers(_draw_cut, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "isolate": FaultHandlers(_draw_node, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "loss": FaultHandlers(_draw_loss, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "delay": FaultHandlers(_draw_delay, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "wipe": FaultHandlers(_draw_victim, _Injector.wipe, _Injector.restart),
-    "rot": FaultHandlers(_draw_corruption, _Injector.rot, _no_heal),
-    "slow disk": FaultHandlers(
-        _draw_slow_disk, _Injector.inject_disk_fault, _Injector.heal_disk_fault
+    "cut": FaultHandlers(_random_cut_args, _Injector.inject_link_fault, _Injector.heal_link_fault),
+    "isolate": FaultHandlers(
+        _random_node_args, _Injector.inject_link_fault, _Injector.heal_link_fault
     ),
-    "full disk": FaultHandlers(_draw_node, _Injector.inject_disk_fault, _Injector.heal_disk_fault),
+    "loss": FaultHandlers(
+        _random_loss_args, _Injector.inject_link_fault, _Injector.heal_link_fault
+    ),
+    "delay": FaultHandlers(
+        _random_delay_args, _Injector.inject_link_fault, _Injector.heal_link_fault
+    ),
+    "wipe": FaultHandlers(_random_data_loss_args, _Injector.wipe, _Injector.restart),
+    "rot": FaultHandlers(_random_corruption_args, _Injector.corrupt_records, _no_heal),
+    "slow disk": FaultHandlers(
+        _random_slow_disk_args, _Injector.inject_disk_fault, _Injector.heal_disk_fault
+    ),
+    "full disk": FaultHandlers(
+        _random_node_args, _Injector.inject_disk_fault, _Injector.heal_disk_fault
+    ),
     "skew": FaultHandlers(_random_clock_skew_args, _Injector.skew_clock, _Injector.heal_clock),
     "join": FaultHandlers(_new_node_args, _Injector.join, _Injector.remove_joined_node),
-    "leave": FaultHandlers(_draw_node, _Injector.leave, _Injector.restart),
-    "forget": FaultHandlers(_draw_victim, _Injector.forget, _Injector.restart),
-    "late start": FaultHandlers(_draw_node, _Injector.kill, _Injector.start_member),
-    "restore": FaultHandlers(_draw_victim, _Injector.back_up_disk, _Injector.restart),
-    "rollback": FaultHandlers(_draw_victim, _Injector.back_up_disk, _Injector.restart),
-    "misconfigure": FaultHandlers(_draw_node, _Injector.misconfigure, _Injector.restore_founders),
+    "leave": FaultHandlers(_random_node_args, _Injector.leave, _Injector.restart),
+    "forget": FaultHandlers(_random_data_loss_args, _Injector.forget, _Injector.restart),
+    "late start": FaultHandlers(_random_node_args, _Injector.kill, _Injector.start_member),
+    "restore": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
+    "rollback": FaultHandlers(_random_data_loss_args, _Injector.back_up_disk, _Injector.restart),
+    "misconfigure": FaultHandlers(
+        _random_node_args, _Injector.misconfigure, _Injector.restore_founders
+    ),
 }

@@ -56,7 +56,7 @@ class LinkConditions(Struct, frozen=True):
 GOOD_LINKS: Final = LinkConditions()
 
 
-def below(rng: Random, end: int) -> int:
+def fast_randrange(rng: Random, end: int) -> int:
     """Return the same value as `rng.randrange(end)`, but three times as fast. Both consume the same
     random bits.
     """
@@ -138,7 +138,7 @@ class Network:
             return ()
         due = now + self._sample_latency_us(link)
         if conditions.reorder and rng.random() < conditions.reorder:
-            due += below(rng, conditions.reorder_us)
+            due += fast_randrange(rng, conditions.reorder_us)
         if conditions.duplicate and rng.random() < conditions.duplicate:
             return (due, now + self._sample_latency_us(link))
         return (due,)
@@ -173,7 +173,7 @@ class Network:
         roll = rng.random()
         latency = fastest + int((slowest - fastest) * roll * roll)
         if roll < conditions.tail:
-            latency += below(rng, conditions.tail_us)
+            latency += fast_randrange(rng, conditions.tail_us)
         if self._slow:
             latency += self._slow.get(link, 0)
         return latency
@@ -199,7 +199,7 @@ class HungStreams:
         self._closed: set[Link] = set()
         """Links whose connection timed out and has not been reestablished."""
 
-    def keep(self, host: Host, target: Host, packet: Received) -> bool:
+    def hold_back_packet(self, host: Host, target: Host, packet: Received) -> bool:
         """Hold back a TCP packet that cannot be delivered yet, and return whether it was held. A
         packet is held if its link is cut, or if earlier packets are still waiting.
         """

@@ -236,7 +236,7 @@ class WorldOptions(Struct, frozen=True):
             observe=ObserveConfig(pulse_period_us=SECOND, traced_messages_per_s=0),
         )
 
-    def lines(self) -> list[str]:
+    def format_lines(self) -> list[str]:
         """Format all options as lines of text, which are printed before the run."""
         conditions = self.conditions
         return [

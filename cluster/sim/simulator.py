@@ -50,7 +50,7 @@ from cluster.inputs import (
 from cluster.messages import Message, Packet
 from cluster.node import Node
 from cluster.sim.disk import Disk
-from cluster.sim.network import GOOD_LINKS, HungStreams, LinkConditions, Network, below
+from cluster.sim.network import GOOD_LINKS, HungStreams, LinkConditions, Network, fast_randrange
 from cluster.values.members import Address, NodeId
 
 PPM: Final = 1_000_000
@@ -584,13 +584,13 @@ class World:
     def _begin_disk_commit(self, host: Host, boot: int) -> None:
         if host.boots == boot and host.node is not None and host.disk.begin():
             fastest, slowest = host.disk.sync_us
-            due = self.now + fastest + below(self._disk_random, slowest - fastest + 1)
+            due = self.now + fastest + fast_randrange(self._disk_random, slowest - fastest + 1)
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot, None, None, 0))
 
     def _finish_disk_commit(self, host: Host) -> None:
         token, refused = host.disk.end()
-        if host.disk.waiting:
+        if host.disk.has_queued_writes:
             self._begin_disk_commit(host, host.boots)
         if refused:
             for lost in refused:
@@ -613,10 +613,10 @@ class World:
             dues = self.network.datagram_arrival_times(host.name, target.name, self.now)
             for due in dues:
                 event = Received(send.packet, host.address, PACKET_BYTES)
-                self._arrive(target, event, due, DATAGRAM)
+                self._deliver_packet(target, event, due, DATAGRAM)
         elif target.node is not None:
             event = Received(send.packet, host.address, PACKET_BYTES)
-            if self._hung is not None and self._hung.keep(host, target, event):
+            if self._hung is not None and self._hung.hold_back_packet(host, target, event):
                 return
             due = self.network.tcp_arrival_time(host.name, target.name, self.now)
             if due:
@@ -630,13 +630,15 @@ class World:
         """Send a packet from one running node to another over their simulated TCP connection."""
         due = self.network.tcp_arrival_time(host.name, target.name, self.now)
         if due:
-            self._arrive(target, packet, due)
+            self._deliver_packet(target, packet, due)
 
     def notify_link_closed(self, host: Host, event: LinkClosed) -> None:
         """Notify a node that its transport has closed a connection."""
         self._deliver_input(host, event)
 
-    def _arrive(self, target: Host, packet: Received, due: int, packet_flag: int = 0) -> None:
+    def _deliver_packet(
+        self, target: Host, packet: Received, due: int, packet_flag: int = 0
+    ) -> None:
         self._order += 1
         heappush(
             self._heap, (due, self._order, None, target, target.boots, packet, None, packet_flag)

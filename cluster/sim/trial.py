@@ -189,7 +189,11 @@ class LivenessPhase:
         return f"the nodes disagree on the membership; {'; '.join(rows)}"
 
     def _missing_master(self) -> str:
-        return "" if self._cluster.one_master() else "the nodes do not all follow one active master"
+        return (
+            ""
+            if self._cluster.has_one_master()
+            else "the nodes do not all follow one active master"
+        )
 
     def _pending_transfers(self) -> str:
         filling = [
@@ -203,7 +207,7 @@ class LivenessPhase:
         rows: list[str] = []
         for node in self._cluster.running():
             on_disk = self._cluster.world.hosts[node.name].disk.durable.hints
-            in_memory = {depth.target: depth.count for depth in node.hints.depths()}
+            in_memory = {depth.target: depth.count for depth in node.hints.counts_by_target()}
             if in_memory or on_disk:
                 rows.append(
                     f"{node.name} has {in_memory or 0} in memory and {len(on_disk)} on disk"

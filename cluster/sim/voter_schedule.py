@@ -129,7 +129,9 @@ def generate_election_faults(options: WorldOptions, rng: Random) -> list[Episode
     roles = _NodeRoles(names[needed - 1], names[: needed - 1], names[needed:])
     episodes = scenario(roles, rng.randint(*BEGINS_US), rng)
     # An undeclared restore is only safe while a node that can detect it is reachable.
-    quiet_until = max((e.ends + CATCH_UP_US for e in episodes if e.kind == "rollback"), default=0)
+    quiet_until = max(
+        (e.ends_at_us + CATCH_UP_US for e in episodes if e.kind == "rollback"), default=0
+    )
     at = quiet_until + rng.randrange(6 * SECOND)
     while at < options.duration_us:
         episodes.append(_random_fault(names, roles.victim, at, rng))

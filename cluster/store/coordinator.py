@@ -111,7 +111,9 @@ class Coordinator:
             self._contact_replicas(op)
 
     def _read_first(self, op: Operation, request: UpdateRequest) -> None:
-        read = self.operations.read_for(op, lambda result: self._after_read(op, request, result))
+        read = self.operations.begin_internal_read(
+            op, lambda result: self._after_read(op, request, result)
+        )
         read.all_owners = is_removal(request.update)
         self._contact_replicas(read)
 

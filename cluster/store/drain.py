@@ -152,7 +152,7 @@ class Drain:
         period = self._config.data.transfer_retry_us
         self._out.set_timer(("drain",), self._out.now + period)
 
-    def ring_changed(self) -> None:
+    def on_ring_changed(self) -> None:
         """Discard the owners' responses after a ring change, because they applied to the previous
         ring.
         """
@@ -247,7 +247,7 @@ class Drain:
     def _update_progress(self) -> None:
         """Recompute the drain's progress, including the first condition that it is waiting for."""
         ring = self._placement.ring
-        hints = sum(depth.count for depth in self._hints.depths())
+        hints = sum(depth.count for depth in self._hints.counts_by_target())
         partitions = [
             p
             for p in range(ring.partitions)
@@ -265,7 +265,9 @@ class Drain:
                     blockers[partition] = blocker
         waiting_on = next(iter(blockers.values()), "")
         if not waiting_on and hints:
-            waiting_on = f"{self._hints.depths()[0].target} or another node to accept its hints"
+            waiting_on = (
+                f"{self._hints.counts_by_target()[0].target} or another node to accept its hints"
+            )
         if not waiting_on:
             waiting_on = self.rooms()
         done = self._done and not waiting_on
@@ -311,7 +313,7 @@ class Drain:
         answer = DrainAnswer(
             request.number,
             self._placement.ring.digest,
-            self._transfers.waiting(),
+            self._transfers.incomplete_partitions(),
             self._transfers.fetch_from_draining(sender, request.must_fetch),
         )
         self._out.send(sender, self._members.address(sender), "stream", answer)

@@ -151,7 +151,7 @@ class Hints:
     def count_for_target(self, target: NodeId) -> int:
         return len(self._hints_by_target.get(target, ()))
 
-    def depths(self) -> tuple[HintCount, ...]:
+    def counts_by_target(self) -> tuple[HintCount, ...]:
         """Return the number of hints and the time of the oldest hint for each target."""
         return tuple(
             HintCount(target, len(hints), next(iter(hints.values())).at)

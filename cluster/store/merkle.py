@@ -23,7 +23,7 @@ from cluster.effects import Records
 from cluster.facts import TreeRebuilt
 from cluster.messages import LeafKeys, LeafRecords
 from cluster.outbox import Outbox
-from cluster.values.versions import Record, Versions, fingerprint, merkle_leaf_index, position
+from cluster.values.versions import Record, Versions, fingerprint, merkle_leaf_index, scan_position
 
 
 class MerkleLeaves:
@@ -58,20 +58,20 @@ class MerkleLeaves:
         """
         rows, end = self.read_page(keys.partition, keys.leaf, keys.after)
         # The two pages can end at different keys, so the response covers only their overlap.
-        ends = [position(e) for e in (end, keys.upto) if e]
-        upto = min((e for e in (end, keys.upto) if e), key=position, default=b"")
+        ends = [scan_position(e) for e in (end, keys.upto) if e]
+        upto = min((e for e in (end, keys.upto) if e), key=scan_position, default=b"")
         last_position = min(ends, default=None)
         remote_fingerprints = dict(keys.keys)
         records: list[tuple[bytes, Versions]] = []
         for key, versions in rows:
-            if last_position is not None and position(key) > last_position:
+            if last_position is not None and scan_position(key) > last_position:
                 break
             if remote_fingerprints.pop(key, None) != fingerprint(key, versions):
                 records.append((key, versions))
         wanted = tuple(
             key
             for key in remote_fingerprints
-            if last_position is None or position(key) <= last_position
+            if last_position is None or scan_position(key) <= last_position
         )
         return LeafRecords(keys.number, "", upto, tuple(records), wanted)
 
@@ -160,7 +160,9 @@ class MerkleTrees:
 
     # --- incremental updates ------------------------------------------------------------------
 
-    def changed(self, partition: int, key: bytes, old: Record | None, new: Record | None) -> None:
+    def on_record_changed(
+        self, partition: int, key: bytes, old: Record | None, new: Record | None
+    ) -> None:
         """Update a partition's tree after a record was written or deleted."""
         fingerprints, cache_key = self._fingerprints, (partition, key)
         xor_delta = 0
@@ -173,7 +175,7 @@ class MerkleTrees:
             xor_delta ^= fingerprints[cache_key]
         if not xor_delta:
             return
-        key_position = position(key)
+        key_position = scan_position(key)
         leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
         self._changed_at[partition, leaf] = self._out.now
         if len(self._changed_at) > self._prune_threshold:
@@ -259,7 +261,7 @@ class MerkleTrees:
         rows = self._records.scan(build.partition, build.after, byte_budget)
         cost = ROW_BYTES
         for key, record in rows:
-            key_position = position(key)
+            key_position = scan_position(key)
             leaf = merkle_leaf_index(key_position, self._config.tree_leaves)
             build.leaves[leaf] ^= fingerprint(key, record.versions)
             build.after, build.at = key, key_position

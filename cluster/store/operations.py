@@ -170,7 +170,7 @@ class Latencies:
         if len(samples) < LATENCIES_MAX:
             samples.append(took_us)
 
-    def take(self) -> OperationRates:
+    def take_interval_rates(self) -> OperationRates:
         """Return the statistics of the current interval, and start a new interval."""
         put = sorted(self._put_samples)
         get = sorted(self._get_samples)
@@ -288,7 +288,9 @@ class OpenOperations:
         self.open[suboperation.number] = suboperation
         return suboperation
 
-    def read_for(self, op: Operation, on_result: Callable[[ClientResponse], None]) -> Operation:
+    def begin_internal_read(
+        self, op: Operation, on_result: Callable[[ClientResponse], None]
+    ) -> Operation:
         """Create the internal read that runs before a CRDT update. The read isn't counted as a
         client operation.
         """

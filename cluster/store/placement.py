@@ -78,7 +78,7 @@ class Placement:
         fully_replicated = self._config.architecture.kind in ("failover", "majority")
         # Full replicas are synchronized from their master.
         gained = 0 if fully_replicated else len(owned_after - owned_before)
-        self._out.emit(RingChanged(self.table(), gained, len(owned_before - owned_after)))
+        self._out.emit(RingChanged(self.ring_table(), gained, len(owned_before - owned_after)))
         self.on_changed(old, self.ring)
 
     def has_quorum_of_members(self) -> bool:
@@ -89,7 +89,7 @@ class Placement:
         """
         return len(self.ring.members) >= self._config.data.write_quorum
 
-    def table(self) -> RingTable:
+    def ring_table(self) -> RingTable:
         ring = self.ring
         index = {name: i for i, name in enumerate(ring.members)}
         return RingTable(

@@ -126,7 +126,7 @@ class PartitionTransfer(Struct):
         remaining_keys = max(0, progress.total - progress.keys)
         return remaining_keys * (progress.size // progress.keys) * SECOND // rate
 
-    def row(self, now: int, sources_needed: int) -> TransferRow:
+    def status_row(self, now: int, sources_needed: int) -> TransferRow:
         return TransferRow(
             partition=self.partition,
             state=self.state,
@@ -193,7 +193,7 @@ class SourceSelector:
         fetched_from = transfer.asked | transfer.merged
         return owners <= fetched_from and live_members <= fetched_from
 
-    def new_disks(self, partition: int) -> int:
+    def count_replaced_disks(self, partition: int) -> int:
         """Count the owners of a partition that may have lost their data at the same time as this
         node.
 

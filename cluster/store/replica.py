@@ -19,7 +19,7 @@ from cluster.store.placement import Placement
 from cluster.store.tombstones import ReapedKeys
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.receipts import ReceiptArchive, Receipts, WriteId, issue_receipt, join_receipts
-from cluster.values.rooms import FENCED, NO_TOKEN, Token, fence_text, fencing_token, room_of
+from cluster.values.rooms import FENCED, NO_TOKEN, Token, fencing_token, format_fence_error, room_of
 from cluster.values.typed_records import UpdateRejection, is_reserved_type, update_versions
 from cluster.values.versions import (
     EMPTY,
@@ -61,11 +61,11 @@ class RecordCache:
     def apply_writes(self, writes: tuple[DiskWrite, ...]) -> None:
         for write in writes:
             if isinstance(write, PutRecord):
-                self._change(write.partition, write.key, write.record)
+                self._cache_record(write.partition, write.key, write.record)
             elif isinstance(write, DropRecord):
-                self._change(write.partition, write.key, None)
+                self._cache_record(write.partition, write.key, None)
 
-    def _change(self, partition: int, key: bytes, record: Record | None) -> None:
+    def _cache_record(self, partition: int, key: bytes, record: Record | None) -> None:
         cache_key = (partition, key)
         old = self.held[cache_key] if cache_key in self.held else self.load(partition, key)
         self.held[cache_key] = record
@@ -141,7 +141,7 @@ class Replica:
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see
-        `retire_actors`).
+        `retire_version_actors`).
         """
 
     def read(self, partition: int, key: bytes) -> Versions:
@@ -153,7 +153,7 @@ class Replica:
         """Return whether this node owns the partition in its current ring."""
         return self._placement.owns(partition)
 
-    def retire_actors(self) -> None:
+    def retire_version_actors(self) -> None:
         """Stop using this node's existing writer IDs (actors in version vectors) after a failed
         disk write.
 
@@ -218,7 +218,7 @@ class Replica:
         after = self._add_receipts(after, actor, request)
         if (higher_token := _find_higher_fencing_token(key, before, after, actor)) > NO_TOKEN:
             return Refusal(
-                409, FENCED, fence_text(higher_token, self._out.name), higher_token.number
+                409, FENCED, format_fence_error(higher_token, self._out.name), higher_token.number
             )
         config = self._out.config.data
         if len(after.context) > config.context_entries_max:

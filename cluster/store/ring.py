@@ -54,7 +54,9 @@ class Ring:
         if ranked is None:
             partition_owners = self.owners[partition]
             scored_fallbacks = sorted(
-                (-_score(partition, m), m) for m in self.members if m not in partition_owners
+                (-_rendezvous_score(partition, m), m)
+                for m in self.members
+                if m not in partition_owners
             )
             ranked = self._rankings[partition] = (
                 *partition_owners,
@@ -93,7 +95,7 @@ def ring_digest(members: tuple[NodeId, ...], partitions: int, replicas: int) -> 
     return _digest(str(partitions), members, replicas)
 
 
-def _score(partition: int, member: NodeId) -> int:
+def _rendezvous_score(partition: int, member: NodeId) -> int:
     data = partition.to_bytes(4, "big") + member.encode()
     return int.from_bytes(hashlib.blake2b(data, digest_size=8).digest(), "big")
 
@@ -105,7 +107,7 @@ def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int,
     Each entry is a (negated score, partition, member) tuple. The scores don't depend on the other
     members.
     """
-    return tuple(sorted((-_score(p, member), p, member) for p in range(partitions)))
+    return tuple(sorted((-_rendezvous_score(p, member), p, member) for p in range(partitions)))
 
 
 @lru_cache(maxsize=256)
@@ -131,7 +133,7 @@ def _compute_ring(
     for partition, partition_owners in enumerate(owners):
         while len(partition_owners) < replica_count:
             candidates = [m for m in members if m not in partition_owners]
-            best = min(candidates, key=lambda m: (load[m], -_score(partition, m), m))
+            best = min(candidates, key=lambda m: (load[m], -_rendezvous_score(partition, m), m))
             partition_owners.append(best)
             load[best] += 1
     return Ring(
@@ -185,7 +187,9 @@ def build_modulo_ring(workers: tuple[NodeId, ...], partitions: int) -> Ring:
 
     This naive scheme moves nearly every partition when the number of workers changes.
     """
-    owners = tuple((workers[_score(p, NOBODY) % len(workers)],) for p in range(partitions))
+    owners = tuple(
+        (workers[_rendezvous_score(p, NOBODY) % len(workers)],) for p in range(partitions)
+    )
     return Ring(workers, partitions, 1, _digest("modulo", workers, partitions), owners)
 
 
@@ -300,7 +304,7 @@ def plan_ring_change(
         joins=tuple(sorted(joins)),
         drains=tuple(sorted(drains)),
         moves=moves,
-        shares=_shares(ring, after, moves),
+        shares=_node_shares(ring, after, moves),
         keys=_total_keys(moves),
         balance_before=max_to_mean_load(ring),
         balance_after=max_to_mean_load(after),
@@ -317,7 +321,9 @@ def max_to_mean_load(ring: Ring) -> float:
     return max(load.values()) * len(load) / max(1, sum(load.values()))
 
 
-def _shares(before: Ring, after: Ring, moves: tuple[PartitionMove, ...]) -> tuple[NodeShare, ...]:
+def _node_shares(
+    before: Ring, after: Ring, moves: tuple[PartitionMove, ...]
+) -> tuple[NodeShare, ...]:
     old_load, new_load = before.load(), after.load()
     shares: list[NodeShare] = []
     for name in sorted({*before.members, *after.members}):

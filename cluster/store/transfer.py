@@ -201,7 +201,7 @@ class Transfers:
             self._out.emit(TransfersQueued(tuple(new_partitions), self._config.transfers_parallel))
         self.run_pending()
 
-    def waiting(self) -> tuple[int, ...]:
+    def incomplete_partitions(self) -> tuple[int, ...]:
         """Return the sorted partitions that this node is still receiving."""
         return tuple(sorted(self.receiving))
 
@@ -213,7 +213,7 @@ class Transfers:
 
     def status_rows(self) -> tuple[TransferRow, ...]:
         now, needed = self._out.now, self._choice.count_sources_needed()
-        return tuple(self._transfers[p].row(now, needed) for p in sorted(self._transfers))
+        return tuple(self._transfers[p].status_row(now, needed) for p in sorted(self._transfers))
 
     def _remove_transfer(self, partition: int) -> None:
         self._release_source(self._transfers.pop(partition))
@@ -520,7 +520,7 @@ class Transfers:
         """
         if len(transfer.merged) >= self._choice.count_sources_needed():
             self.unproven.discard(transfer.partition)
-        elif self._choice.new_disks(transfer.partition) >= self._config.write_quorum:
+        elif self._choice.count_replaced_disks(transfer.partition) >= self._config.write_quorum:
             self.unproven.add(transfer.partition)
 
     def peer_lost(self, name: NodeId) -> None:

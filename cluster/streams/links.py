@@ -53,7 +53,7 @@ class LinkReceiver:
     def outstanding_demand(self) -> int:
         return self.requested - self.received
 
-    def take(self, link: int, batch: int, sent: int, count: int) -> bool:
+    def record_batch(self, link: int, batch: int, sent: int, count: int) -> bool:
         """Record a batch of `count` items. Return False if it must be ignored, for example as a
         duplicate.
         """
@@ -128,7 +128,7 @@ class LinkSender:
         return max(0, self.requested - self.sent - len(self.pending))
 
     @property
-    def unconfirmed(self) -> int:
+    def unconfirmed_count(self) -> int:
         """The number of sent items that are neither confirmed by the receiver nor counted as lost."""
         return max(0, self.total - self._lost_this_boot - self._received)
 

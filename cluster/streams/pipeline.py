@@ -58,7 +58,7 @@ class PipelineRegistry:
             or any(entry.stopped for entry in entries.values())
         )
 
-    def learn(self, entry: FlowEntry) -> bool:
+    def store_if_newer(self, entry: FlowEntry) -> bool:
         """Store an entry if it is newer than the known one and there is space. Return whether it
         was stored.
         """
@@ -100,14 +100,14 @@ class ConstantRateSource:
         """Return the arrival time of an item. Items are numbered from 1."""
         return self._started_at - (-item_number * SECOND // self._rate)
 
-    def waiting(self, now: int) -> int:
+    def waiting_count(self, now: int) -> int:
         return self.arrived(now) - self.taken
 
     def oldest_wait_us(self, now: int) -> int:
         """Return how long the oldest waiting item has waited, in microseconds, or 0 if none is
         waiting.
         """
-        return now - self.arrival_time(self.taken + 1) if self.waiting(now) else 0
+        return now - self.arrival_time(self.taken + 1) if self.waiting_count(now) else 0
 
     def next_arrival_time(self) -> int | None:
         """Return the arrival time of the next item to take, or None if the source is exhausted."""

@@ -127,7 +127,7 @@ class Pipelines:
             self._send(name, FlowAnnouncement(entries))
 
     def _apply_if_newer(self, entry: FlowEntry) -> None:
-        if not self.registry.learn(entry):
+        if not self.registry.store_if_newer(entry):
             return
         self._stop_local_stages(entry)
         if not entry.stopped:
@@ -196,7 +196,7 @@ class Pipelines:
         due = self._out.now - outlet.marked_at >= self._config.look_period_us
         if outlet.closed:
             self._send_items(stage, (), closed=True)
-        elif accepted and outlet.unconfirmed and due:
+        elif accepted and outlet.unconfirmed_count and due:
             outlet.marked_at = self._out.now
             self._send_items(stage, ())
 
@@ -208,7 +208,7 @@ class Pipelines:
         if body.closed:
             if body.link == inlet.link:
                 self._open_link(stage)
-        elif inlet.take(body.link, body.batch, body.sent, len(body.items)):
+        elif inlet.record_batch(body.link, body.batch, body.sent, len(body.items)):
             for item in body.items:
                 stage.enqueue_or_reject(WaitingItem(item.number, item.age_us, self._out.now))
 
@@ -222,7 +222,7 @@ class Pipelines:
 
     # --- scheduling ---------------------------------------------------------------------------
 
-    def wake(self, timer: str) -> None:
+    def on_timer(self, timer: str) -> None:
         if timer == RUN_TIMER[1]:
             self._due = None
             self._run_stages()
@@ -263,7 +263,7 @@ class Pipelines:
         if outlet is None:
             return
         for items in outlet.take_sendable_batches(self._config.batch_max):
-            stage.leave(tuple(item.age_us for item in items))
+            stage.record_departures(tuple(item.age_us for item in items))
             self._send_items(stage, items)
 
     def _request_items(self, stage: PipelineStage) -> None:
@@ -306,7 +306,7 @@ class Pipelines:
             inlet.link,
             inlet.requested,
             inlet.received_total,
-            stage.settled,
+            stage.completed_count,
         )
         self._send_local_or_remote(stage.node(-1), demand)
 
@@ -379,7 +379,7 @@ class Pipelines:
             self._reported_lost[key] = lost
             self._out.emit(FlowLost(flow, name, stage.node(+1), additional))
 
-    def pulse(self) -> None:
+    def emit_metrics(self) -> None:
         """Report the metrics of all stages on this node, as one event per pipeline."""
         if not self.stages:
             return

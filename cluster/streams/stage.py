@@ -88,7 +88,7 @@ class PipelineStage:
         source, outlet = self.source, self.outlet
         if source is None or outlet is None:
             return
-        count = min(source.waiting(now), self._config.arrivals_max)
+        count = min(source.waiting_count(now), self._config.arrivals_max)
         if self.uses_demand:
             capacity = min(
                 outlet.capacity - len(self.queue) - self.in_progress, self.limit - self.held
@@ -130,7 +130,7 @@ class PipelineStage:
         return capacity if capacity >= spec.max_demand - spec.low_watermark else 0
 
     @property
-    def settled(self) -> int:
+    def completed_count(self) -> int:
         """The number of received items that are no longer in this stage."""
         had = self.inlet.received_total if self.inlet is not None else 0
         return had - min(had, self.held)
@@ -158,9 +158,9 @@ class PipelineStage:
         if self.outlet is not None:
             self.outlet.pending.append(FlowItem(item.number, age))
         else:
-            self.leave((age,))
+            self.record_departures((age,))
 
-    def leave(self, ages_us: tuple[int, ...]) -> None:
+    def record_departures(self, ages_us: tuple[int, ...]) -> None:
         """Record that items have left this stage, and sample their ages for the latency metrics. An
         item leaves when it is forwarded, or when the last stage completes it.
         """
@@ -191,7 +191,7 @@ class PipelineStage:
             left=self.left,
             refused=self.refused,
             lost=outlet.lost if outlet is not None else 0,
-            waiting=source.waiting(now) if source is not None else 0,
+            waiting=source.waiting_count(now) if source is not None else 0,
             waited_us=source.oldest_wait_us(now) if source is not None else 0,
             asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
             granted=max(0, outlet.requested - outlet.sent)

@@ -105,7 +105,7 @@ class PublisherStream(Struct):
     """Lowest number that was received. Earlier messages were published before this node joined."""
 
     @property
-    def top(self) -> int:
+    def highest_received(self) -> int:
         return max(self.above, default=self.floor)
 
     def has_received(self, number: int) -> bool:
@@ -147,7 +147,7 @@ class MessageLog:
     def __len__(self) -> int:
         return len(self._order)
 
-    def learn(self, item: BroadcastItem, now: int) -> bool:
+    def add_if_new(self, item: BroadcastItem, now: int) -> bool:
         """Add a message to the log. Return False if it is a duplicate or a limit prevents adding
         it.
         """
@@ -221,7 +221,9 @@ class MessageLog:
                 return True
         return False
 
-    def missing(self, heads: tuple[StreamPosition, ...], before: int) -> Iterator[BroadcastItem]:
+    def messages_missing_from(
+        self, heads: tuple[StreamPosition, ...], before: int
+    ) -> Iterator[BroadcastItem]:
         """Yield the retained messages that a peer hasn't received, according to its digest. Skip
         messages that arrived after the time `before`.
         """
@@ -230,7 +232,7 @@ class MessageLog:
             head = peer_heads.get(key)
             floor = head.floor if head is not None else 0
             above = frozenset(head.above) if head is not None else frozenset[int]()
-            span = range(max(floor, 0) + 1, stream.top + 1)
+            span = range(max(floor, 0) + 1, stream.highest_received + 1)
             numbers = span if len(span) <= len(stream.kept) else sorted(stream.kept)
             for number in numbers:
                 kept = stream.kept.get(number)
@@ -317,14 +319,14 @@ class Topics:
         period = self._config.exchange_period_us
         return period - period // 8 + self._rng.randint(0, period // 4)
 
-    def wake(self, timer: str) -> None:
+    def on_timer(self, timer: str) -> None:
         match timer:
             case "flush":
                 self.flush()
             case "census":
                 self.census.finish_timed_out()
             case _:
-                self.exchange()
+                self.send_periodic_digest()
 
     # --- requests -----------------------------------------------------------------------------
 
@@ -411,7 +413,7 @@ class Topics:
                 self._send_digest(sender, is_reply=True)
 
     def _accept_item(self, item: BroadcastItem, sender: NodeId, *, repaired: bool = False) -> bool:
-        if not self.ledger.learn(item, self._out.now):
+        if not self.ledger.add_if_new(item, self._out.now):
             return False
         subscribers = self.subscribers.deliver_broadcast(item)
         self._tracing.report_arrival(item, sender, subscribers, repaired=repaired)
@@ -490,7 +492,7 @@ class Topics:
 
     # --- digest exchange ----------------------------------------------------------------------
 
-    def exchange(self) -> None:
+    def send_periodic_digest(self) -> None:
         """Send a digest to a random member, and schedule the next exchange."""
         self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
         if self._members.leaving:
@@ -515,7 +517,7 @@ class Topics:
         before = self._out.now - self._config.exchange_settle_us
         items: list[BroadcastItem] = []
         size, more = 0, False
-        for item in self.ledger.missing(body.heads, before):
+        for item in self.ledger.messages_missing_from(body.heads, before):
             if items and size + len(item.payload) > self._config.page_bytes:
                 more = True
                 break

@@ -616,7 +616,7 @@ def type_name(state: State) -> TypeName:
     return _NAMES[type(state)]
 
 
-def plain(state: State) -> Shown:
+def to_json_value(state: State) -> Shown:
     """Return the value of a CRDT state in a form that JSON can encode."""
     return state.shown()
 

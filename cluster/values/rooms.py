@@ -130,7 +130,7 @@ def highest_token(versions: Versions) -> Token:
     return max((c.token for c in checkpoints if c is not None), default=NO_TOKEN)
 
 
-def fence_text(higher_token: Token, node: str) -> str:
+def format_fence_error(higher_token: Token, node: str) -> str:
     """Return the error message for a write that was rejected because a higher fencing token exists.
 
     Nodes of release 0.1 parse the token out of this sentence, so its wording is part of the
@@ -139,7 +139,7 @@ def fence_text(higher_token: Token, node: str) -> str:
     return f"{FENCED} by token {higher_token.number} of {higher_token.node or 'nobody'}, known to {node}"  # verbatim
 
 
-def fence_number(error_message: str) -> int:
+def parse_fence_number(error_message: str) -> int:
     """Extract the number of a fencing token from an error message. Nodes of release 0.1 report the
     number only in this way. Return 0 if the message has no number.
     """
@@ -154,7 +154,7 @@ def read_fence(token_number: int, error_message: str) -> int:
     message is read only if the field is unset, which is the case if a node of release 0.1 sent or
     relayed it.
     """
-    return token_number or fence_number(error_message)
+    return token_number or parse_fence_number(error_message)
 
 
 def fencing_token(stored: Versions, incoming: Versions) -> Token:

@@ -137,7 +137,7 @@ def _restore_receipted_dots(
     return AddWinsSet(members, new.seen)
 
 
-def typed(versions: Versions) -> tuple[TypeName, Shown] | None:
+def type_and_value(versions: Versions) -> tuple[TypeName, Shown] | None:
     """Return the type name and the JSON-compatible value of a key, or None if the value isn't
     typed.
 

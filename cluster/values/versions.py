@@ -66,7 +66,7 @@ class Versions(Struct, frozen=True, array_like=True, gc=False):
 EMPTY = Versions({}, ())
 
 
-def _covers(context: Context, sibling: Sibling) -> bool:
+def _context_covers(context: Context, sibling: Sibling) -> bool:
     return context.get(sibling.actor, 0) >= sibling.counter
 
 
@@ -111,9 +111,13 @@ def merge(a: Versions, b: Versions) -> Versions:
         return with_receipts(b, a.receipts)
     dots_a = {(s.actor, s.counter) for s in a.siblings}
     dots_b = {(s.actor, s.counter) for s in b.siblings}
-    kept = [s for s in a.siblings if (s.actor, s.counter) in dots_b or not _covers(b.context, s)]
+    kept = [
+        s for s in a.siblings if (s.actor, s.counter) in dots_b or not _context_covers(b.context, s)
+    ]
     kept += [
-        s for s in b.siblings if (s.actor, s.counter) not in dots_a and not _covers(a.context, s)
+        s
+        for s in b.siblings
+        if (s.actor, s.counter) not in dots_a and not _context_covers(a.context, s)
     ]
     if len(kept) > 1:
         kept.sort(key=lambda s: (s.actor, s.counter))
@@ -196,7 +200,7 @@ def put(
     and counters in `context` that this replica has never seen are preserved.
     """
     counter = max(stored.context.get(actor, 0), context.get(actor, 0)) + 1
-    kept = [s for s in stored.siblings if not _covers(context, s)]
+    kept = [s for s in stored.siblings if not _context_covers(context, s)]
     kept.append(Sibling(actor, counter, value, content_type, written_at))
     if len(kept) > 1:
         kept.sort(key=lambda s: (s.actor, s.counter))
@@ -287,7 +291,7 @@ _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 
 
 @lru_cache(maxsize=4_096)
-def position(key: bytes) -> bytes:
+def scan_position(key: bytes) -> bytes:
     """Return a key's position in scan order, which is the same on every node.
 
     Each leaf of a Merkle tree is a contiguous range of positions. The result is cached for the same

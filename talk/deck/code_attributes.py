@@ -26,7 +26,7 @@ _EXECUTING: Final = ("+exec", "+auto_exec", "+render", "+image", "+validate", "+
 """Prefixes of the attributes that make presenterm run a program."""
 
 
-def split_info(fence_info: str) -> tuple[str, list[str]]:
+def split_fence_info(fence_info: str) -> tuple[str, list[str]]:
     """Split the text after a block's opening fence into the language and the attributes."""
     fence_info = fence_info.strip()
     name = match[0] if (match := _LANGUAGE.match(fence_info)) else ""
@@ -39,7 +39,7 @@ def apply_attributes(source: DeckSource, block: Block, fence_info: str) -> Block
 
     `fence_info` is the text that follows the block's opening fence.
     """
-    for attribute in split_info(fence_info)[1]:
+    for attribute in split_fence_info(fence_info)[1]:
         if attribute == "+line_numbers":
             block = replace(block, line_numbers=True)
         elif attribute.startswith("{"):

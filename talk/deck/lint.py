@@ -17,12 +17,12 @@ from msgspec.structs import replace
 from pygments.lexers import get_all_lexers
 
 from cluster.values.faults import FAULTS
-from talk.deck.code_attributes import split_info
+from talk.deck.code_attributes import split_fence_info
 from talk.deck.comments import DeckCommand, parse_comment, parse_front_matter
 from talk.deck.grammar.conditions import node_number
 from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.inline import RawHtml
-from talk.deck.markdown import CONTROL_LANGUAGES, FILE, line_of, parse, parse_content
+from talk.deck.markdown import CONTROL_LANGUAGES, FILE, first_line_number, parse, parse_content
 from talk.deck.model import (
     Act,
     ClusterSpec,
@@ -377,7 +377,7 @@ def presenterm_warnings(text: str, path: str) -> list[LintWarning]:
 def _check_presenterm_syntax(
     source: DeckSource, node: SyntaxTreeNode, *, shorthand: bool
 ) -> Iterator[LintWarning]:
-    line = line_of(node)
+    line = first_line_number(node)
     match node.type:
         case "html_block":
             comments = [item for item in parse_content(source, node) if isinstance(item, RawHtml)]
@@ -390,7 +390,7 @@ def _check_presenterm_syntax(
         case "hr" if not shorthand:
             message = f"presenterm draws a horizontal line here; write <!-- end_slide -->, or set `options: {{{SHORTHAND}: true}}` in the front matter"
             yield LintWarning(line, message, "presenterm", source.path)
-        case "fence" if any(word[0] not in "+{" for word in split_info(node.info)[1]):
+        case "fence" if any(word[0] not in "+{" for word in split_fence_info(node.info)[1]):
             message = f"presenterm might reject {quote(node.info)}; write only the language"
             yield LintWarning(line, message, "presenterm", source.path)
         case _:

@@ -14,7 +14,7 @@ from mdit_py_plugins.footnote import footnote_plugin
 from mdit_py_plugins.front_matter import front_matter_plugin
 from msgspec.structs import replace
 
-from talk.deck.code_attributes import apply_attributes, split_info
+from talk.deck.code_attributes import apply_attributes, split_fence_info
 from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.inline import InlineText, RawHtml, footnote_mark
 from talk.deck.limits import DEPTH_MAX, PARAGRAPH_CHARS_MAX, DeckBudget, DeckLimitError
@@ -40,7 +40,7 @@ Content = Block | RawHtml
 
 def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> list[Content]:
     """Convert a Markdown node to blocks and the comments between them, in reading order."""
-    line = line_of(node)
+    line = first_line_number(node)
     match node.type:
         case "paragraph":
             return _parse_text_node(source, node, "text", depth, line)
@@ -72,21 +72,21 @@ def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> l
             return []
 
 
-def line_of(node: SyntaxTreeNode) -> int:
+def first_line_number(node: SyntaxTreeNode) -> int:
     """Return the number of a Markdown node's first line, counted from 1."""
     return node.map[0] + 1 if node.map else 1
 
 
 def code_block_language(node: SyntaxTreeNode) -> str:
     """Return the language name of a fenced code block, without the attributes that follow it."""
-    return split_info(node.info)[0]
+    return split_fence_info(node.info)[0]
 
 
 def styled_lines(source: DeckSource, node: SyntaxTreeNode) -> tuple[tuple[Run, ...], ...]:
     """Return the lines of a Markdown paragraph or heading. Each line is a sequence of (text, style)
     pairs.
     """
-    return InlineText(source, node, line_of(node)).lines
+    return InlineText(source, node, first_line_number(node)).lines
 
 
 def plain_text(lines: tuple[tuple[Run, ...], ...]) -> str:
@@ -129,7 +129,7 @@ def _parse_list(source: DeckSource, node: SyntaxTreeNode, depth: int) -> list[Co
             text, inner = inner[0], inner[1:]
         number = first + index if ordered else 0
         content += [
-            replace(text, kind=kind, number=number, depth=depth, line=line_of(item)),
+            replace(text, kind=kind, number=number, depth=depth, line=first_line_number(item)),
             *inner,
         ]
     return content
@@ -154,19 +154,21 @@ def _parse_footnotes(source: DeckSource, node: SyntaxTreeNode) -> list[Content]:
     mark: tuple[Run, ...] = ((footnote_mark(node), "note"), (" ", ""))
     links = tuple(url for block in blocks if block.lines for url in block.links)
     footnote = Block(
-        "text", ((*mark, *first), *rest), line=line_of(node), links=links, footnote=True
+        "text", ((*mark, *first), *rest), line=first_line_number(node), links=links, footnote=True
     )
     return [footnote, *(item for item in inner if isinstance(item, RawHtml))]
 
 
 def _parse_table(source: DeckSource, node: SyntaxTreeNode) -> Block:
     rows = [row for part in node.children for row in part.children]
-    texts = [[InlineText(source, cell, line_of(row)) for cell in row.children] for row in rows]
+    texts = [
+        [InlineText(source, cell, first_line_number(row)) for cell in row.children] for row in rows
+    ]
     return Block(
         "table",
         (),
         rows=tuple(tuple(plain_text(text.lines) for text in row) for row in texts),
-        line=line_of(node),
+        line=first_line_number(node),
         links=tuple(url for row in texts for text in row for url in text.links),
         cells=tuple(tuple(join_lines(text.lines) for text in row) for row in texts),
         aligns=tuple(_ALIGNMENTS.get(cell.attrs.get("style"), "") for cell in rows[0].children),
@@ -183,12 +185,13 @@ def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> B
     block_language = code_block_language(node) if node.type == "fence" else ""
     if block_language in CONTROL_LANGUAGES:
         raise source.error(
-            line_of(node), f"a {block_language} block must be outside of lists and quotations"
+            first_line_number(node),
+            f"a {block_language} block must be outside of lists and quotations",
         )
     text = node.content.expandtabs(4).rstrip("\n")
     rows = (row.rstrip() for row in text.split("\n"))
     lines: tuple[tuple[Run, ...], ...] = tuple(((row, "code"),) for row in rows)
-    block = Block("code", lines, depth=depth, language=block_language, line=line_of(node))
+    block = Block("code", lines, depth=depth, language=block_language, line=first_line_number(node))
     return apply_attributes(source, block, node.info if node.type == "fence" else "")
 
 

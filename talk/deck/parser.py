@@ -39,7 +39,7 @@ from talk.deck.markdown import (
     CONTROL_LANGUAGES,
     FILE,
     code_block_language,
-    line_of,
+    first_line_number,
     parse,
     parse_content,
     plain_text,
@@ -222,7 +222,7 @@ class _Reader:
     # --- Markdown nodes ----------------------------------------------------------------------------
 
     def _parse_node(self, node: SyntaxTreeNode) -> None:
-        source, line = self._context.source, line_of(node)
+        source, line = self._context.source, first_line_number(node)
         is_file_block = node.type == "fence" and code_block_language(node) == FILE
         if is_file_block or node.type == "front_matter":
             self._count_yaml_toward_limit(node.content, line)
@@ -340,7 +340,7 @@ class _Reader:
         lines = [(line + 1 + n, text) for n, text in enumerate(node.content.split("\n"))]
         match name:
             case "live":
-                self._draft.live(lines, line)
+                self._draft.add_live_block(lines, line)
             case "cue":
                 self._draft.add_cue(lines, line)
             case _:

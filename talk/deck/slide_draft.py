@@ -66,7 +66,7 @@ class SlideDraft:
         self.begun = False
         """Whether the slide has any content, including commands."""
         self.has_content = False
-        """Whether the slide has text or a `live`, `add_cue` or `claim` block."""
+        """Whether the slide has text or a `add_live_block`, `add_cue` or `claim` block."""
         self._titles: list[str] = []
         self._blocks: list[Block] = []
         self._footnotes: list[Block] = []
@@ -221,7 +221,7 @@ class SlideDraft:
 
     # --- live, cue and claim blocks ----------------------------------------------------------------
 
-    def live(self, lines: Lines, line: int) -> None:
+    def add_live_block(self, lines: Lines, line: int) -> None:
         self._record_content_location(line)
         source = self._source
         entries = [

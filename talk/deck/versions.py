@@ -16,7 +16,10 @@ def matching_slide_index(old: Deck, slide_index: int, new: Deck) -> int:
     that is now in its position.
     """
     slide_index = max(0, slide_index)
-    before, after = [*map(_identity, old.slides)], [*map(_identity, new.slides)]
+    before, after = (
+        [*map(_title_or_first_line, old.slides)],
+        [*map(_title_or_first_line, new.slides)],
+    )
     if before.count(before[slide_index]) == after.count(before[slide_index]) == 1:
         return after.index(before[slide_index])
     changes = SequenceMatcher(None, before, after, autojunk=False).get_opcodes()
@@ -33,7 +36,7 @@ def has_same_live_content(old: Slide, new: Slide) -> bool:
     return first == second
 
 
-def _identity(slide: Slide) -> str:
+def _title_or_first_line(slide: Slide) -> str:
     """Return a slide's title or, if it has none, its first line of text."""
     lines = (line_text(line) for block in slide.blocks for line in block.lines)
     return slide.title or next(lines, "")

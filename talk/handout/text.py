@@ -34,7 +34,9 @@ def slide_text_html(slide: Slide) -> str:
     parts: list[str] = []
     for in_columns, group in groupby(blocks, lambda block: block.column > 0):
         run = list(group)
-        parts.append(_columns_html(run, slide.number) if in_columns else _html(run, slide.number))
+        parts.append(
+            _columns_html(run, slide.number) if in_columns else _blocks_html(run, slide.number)
+        )
     return "".join(parts)
 
 
@@ -83,7 +85,7 @@ def _columns_html(blocks: Sequence[Block], slide_number: int) -> str:
         links = tuple(url for pair in pairs for block in pair for url in block.links)
         return _table_html(Block("table", (), cells=cells, links=links), slide_number)
     parts = (
-        f"<div{_advice_class(_first_line(column))}>{_html(column, slide_number)}</div>"
+        f"<div{_advice_class(_first_line(column))}>{_blocks_html(column, slide_number)}</div>"
         for column in columns
     )
     return f'<div class="columns">{"".join(parts)}</div>\n'
@@ -102,7 +104,7 @@ def _advice_class(text: str) -> str:
     return "" if match is None else ' class="dont"' if match[1] else ' class="do"'
 
 
-def _html(blocks: Iterable[Block], slide_number: int) -> str:
+def _blocks_html(blocks: Iterable[Block], slide_number: int) -> str:
     """Convert consecutive blocks to HTML, and nest list items by their depth."""
     parts: list[str] = []
     open_lists: list[str] = []

@@ -267,13 +267,13 @@ class TutorialApp(MasterlessApp):
         has_question = state.is_awaiting_user and bool(state.step.choices) and not state.detour
         if action in ("next_node", "previous_node") and has_question:
             self._page = self._pages - 1
-            state.choose(1 if action == "next_node" else -1)
+            state.select_adjacent_answer(1 if action == "next_node" else -1)
         elif action in ("node", "run"):
             self._advance_lesson(self.session)
         elif action == "return" and self._page:
             self._page -= 1
         elif action == "return":
-            state.back()
+            state.go_back()
         elif action == "back" and not self.state.selection.filter:
             self.in_menu = True
         else:

@@ -54,7 +54,9 @@ def card_sections(state: LessonState) -> list[Section]:
     if step.choices:
         question = sections.pop() if sections else []
         answers = [
-            Paragraph(_styled(answer.text), ("● " if n == choice else "○ ", "muted"), n == choice)
+            Paragraph(
+                _to_styled_text(answer.text), ("● " if n == choice else "○ ", "muted"), n == choice
+            )
             for n, answer in enumerate(step.choices)
         ]
         sections.append(question + answers)
@@ -105,13 +107,13 @@ def _result_sections(step: LessonStep, choice: int | None, outcome: StepOutcome)
 def _answer_feedback(step: LessonStep, choice: int) -> Section:
     answer = step.choices[choice]
     if answer.correct:
-        right = Paragraph([("Right: ", "good"), *_styled(answer.text)])
-        return [right, Paragraph(_styled(answer.feedback))] if answer.feedback else [right]
+        right = Paragraph([("Right: ", "good"), *_to_styled_text(answer.text)])
+        return [right, Paragraph(_to_styled_text(answer.feedback))] if answer.feedback else [right]
     correct = next(each for each in step.choices if each.correct)
     chosen = [(text, "muted") for text, _ in answer.text]
     return [
-        Paragraph([("You chose: ", "warn"), *chosen, (" ", ""), *_styled(answer.feedback)]),
-        Paragraph([("The answer: ", "good"), *_styled(correct.text)]),
+        Paragraph([("You chose: ", "warn"), *chosen, (" ", ""), *_to_styled_text(answer.feedback)]),
+        Paragraph([("The answer: ", "good"), *_to_styled_text(correct.text)]),
     ]
 
 
@@ -167,7 +169,7 @@ def _block_paragraphs(block: Block) -> Section:
         return [Paragraph(list(line), ("│ ", "border")) for line in lines]
     if block.rows:
         return [Paragraph([(" │ ".join(row), "")]) for row in block.rows]
-    text = _styled(join_paragraph_lines(block))
+    text = _to_styled_text(join_paragraph_lines(block))
     for url in block.links:
         page = manual_page_name(url)
         text.append((f" ({PROGRAM} help {page})" if page else f" ({url})", "muted"))
@@ -175,5 +177,5 @@ def _block_paragraphs(block: Block) -> Section:
     return [Paragraph(text, (markers.get(block.kind, ""), "accent"))]
 
 
-def _styled(runs: Iterable[Run]) -> StyledText:
+def _to_styled_text(runs: Iterable[Run]) -> StyledText:
     return [(text, _ROLES.get(style, "")) for text, style in runs]

@@ -39,7 +39,7 @@ async def run_lesson(
                 on_tick(session)
             if state.next_action == "finish":
                 return state
-            state.choose(1)
+            state.select_adjacent_answer(1)
             session.advance_lesson()
     finally:
         await session.stop()

@@ -26,13 +26,17 @@ def paint_key_panel(
         frame.text(inner.x, y, state.glyph(scene.glyphs), state.role)
         frame.text(inner.x + 2, y, name, "title", bold=True)
         frame.hit(inner.x, y, 5, 1, name)
-        role = _role(copy, replicas) if masterless else ("master" * (name in masters), "crown")
+        role = (
+            _replica_role_and_colour(copy, replicas)
+            if masterless
+            else ("master" * (name in masters), "crown")
+        )
         frame.text(inner.x + 6, y, *role)
         text, colour = _value_text_and_style(copy, copies)
         frame.text(inner.x + 16, y, fit(text, inner.width - 16), colour)
 
 
-def _role(copy: KeyCopy, replicas: tuple[NodeId, ...]) -> tuple[str, str]:
+def _replica_role_and_colour(copy: KeyCopy, replicas: tuple[NodeId, ...]) -> tuple[str, str]:
     if copy.node in replicas:
         return "◆ replica", "accent"
     return ("◇ hint", "warn") if copy.held is not None and copy.held.siblings else ("", "")

@@ -21,11 +21,11 @@ from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.draw.svg import element, runs
+from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
 from tui.scene import Scene
 from tui.screens.chrome.verdict_bar import paint_verdict
-from tui.status.stories.story_selection import EMPTY_SELECTION, keep_stories
+from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND
@@ -64,7 +64,9 @@ class FrameRowStore:
         key = ("".join(frame.row(y)), tuple(frame.inks[y]))
         if key not in self._indexes:
             self._indexes[key] = len(self.rows)
-            self.rows.append("".join(element(run, 0) for run in runs(frame, y, self._theme)))
+            self.rows.append(
+                "".join(svg_element(run, 0) for run in text_runs(frame, y, self._theme))
+            )
         return self._indexes[key]
 
 
@@ -100,7 +102,7 @@ async def record_lesson(
         due, key = now + FRAME_US, view.options.get("key", "")
         if key and view.kind == "cluster" and key not in session.copies:
             return
-        selection = keep_stories(selection, cluster, now, key, None)
+        selection = update_saved_traces(selection, cluster, now, key, None)
         acted = state.step.cue is not None and (state.showing_result or state.phase == "running")
         clip = clips.setdefault((state.shown, acted), [])
         if view.kind != "overlay" or not clip:

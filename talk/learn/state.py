@@ -86,7 +86,7 @@ class LessonState:
             return "reveal"
         return "finish" if self.shown == len(self.lesson.steps) - 1 else "advance"
 
-    def choose(self, direction: int) -> None:
+    def select_adjacent_answer(self, direction: int) -> None:
         """Select the next or the previous answer. An answer is final once the step has run."""
         if self.is_awaiting_user and self.step.choices:
             before = self.choices.get(self.shown, -1 if direction > 0 else 0)
@@ -107,7 +107,7 @@ class LessonState:
                 return True
         return False
 
-    def back(self) -> None:
+    def go_back(self) -> None:
         if self.phase != "ready" or self.detour:
             return
         if self.showing_result:

@@ -50,12 +50,12 @@ class _GridPainter:
         self.pitch = max(self.tile_rows, min(self.tile_rows + 2, box.height // 3))
         self.top = box.y + (box.height - 2 * self.pitch - self.tile_rows) // 2
 
-    def cell(self, column: int, columns: int, row: int) -> Box:
+    def cell_box(self, column: int, columns: int, row: int) -> Box:
         width = min(20, (self.box.width - 4 * (columns - 1)) // columns, self.box.width // 5)
         step = (self.box.width - width) // (columns - 1)
         return Box(self.box.x + column * step, self.top + row * self.pitch, width, self.tile_rows)
 
-    def tile(self, box: Box, name: str, role: str = "", fill: str = _NODE) -> Box:
+    def draw_tile(self, box: Box, name: str, role: str = "", fill: str = _NODE) -> Box:
         if name == self.down:
             paint_outline(
                 self.frame, box, [f"{SETS[self.scene.glyphs].dead} {name}", "dead"], "bad"
@@ -64,7 +64,9 @@ class _GridPainter:
             paint_tile(self.frame, box, [name, role], fill, half_blocks=has_half_blocks(self.scene))
         return box
 
-    def arrows(self, source: Box, targets: Sequence[Box], label: str, role: str = "accent") -> None:
+    def draw_arrows(
+        self, source: Box, targets: Sequence[Box], label: str, role: str = "accent"
+    ) -> None:
         """Draw an arrow that leaves `source` on the right and branches to every target."""
         start, end, y = source.right + 1, targets[0].x - 2, _middle_y(source)
         rows = [_middle_y(target) for target in targets]
@@ -98,9 +100,9 @@ def _junction_char(up: bool, down: bool, left: bool, right: bool) -> str:
 
 
 def _paint_single_node(grid: _GridPainter) -> str:
-    clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
-    supervisor = grid.cell(1, 3, 1)
-    rooms = [grid.cell(2, 3, row) for row in range(3)]
+    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
+    supervisor = grid.cell_box(1, 3, 1)
+    rooms = [grid.cell_box(2, 3, row) for row in range(3)]
     rooms = [room._replace(x=room.x - 3) for room in rooms]
     top, bottom = max(grid.box.y, rooms[0].y - 1), min(grid.box.bottom, rooms[2].bottom + 1)
     machine = Box(supervisor.x - 3, top, rooms[0].right + 6 - supervisor.x, bottom - top)
@@ -109,13 +111,13 @@ def _paint_single_node(grid: _GridPainter) -> str:
     name = " n1 is dead " if is_down else " n1: one machine "
     grid.frame.text(machine.x + 2, machine.y, name, "bad" if is_down else "good", bold=True)
     fill = "bar.bg" if is_down else _NODE
-    grid.tile(supervisor, "supervisor", fill=fill)
+    grid.draw_tile(supervisor, "supervisor", fill=fill)
     for number, room in enumerate(rooms, 1):
-        grid.tile(room, f"room {number}", fill=fill)
-    grid.arrows(
+        grid.draw_tile(room, f"room {number}", fill=fill)
+    grid.draw_arrows(
         clients, [machine._replace(y=clients.y, height=clients.height)], "", _arrow_style(is_down)
     )
-    grid.arrows(supervisor, rooms, "restarts", "faint" if is_down else "gossip")
+    grid.draw_arrows(supervisor, rooms, "restarts", "faint" if is_down else "gossip")
     if is_down:
         return "The supervisor died with the machine."
     return "One process per room. A supervisor restarts a room that crashes."
@@ -127,11 +129,13 @@ def _arrow_style(is_broken: bool) -> str:
 
 def _paint_master(grid: _GridPainter) -> str:
     is_down = grid.down == "n1"
-    clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
-    master = grid.tile(grid.cell(1, 3, 1), "n1", "master", _MASTER)
-    workers = [grid.tile(grid.cell(2, 3, row), f"n{row + 2}", "worker") for row in range(3)]
-    grid.arrows(clients, [master], "answers", _arrow_style(is_down))
-    grid.arrows(master, workers, "routes", "thread" if is_down else "accent")
+    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
+    master = grid.draw_tile(grid.cell_box(1, 3, 1), "n1", "master", _MASTER)
+    workers = [
+        grid.draw_tile(grid.cell_box(2, 3, row), f"n{row + 2}", "worker") for row in range(3)
+    ]
+    grid.draw_arrows(clients, [master], "answers", _arrow_style(is_down))
+    grid.draw_arrows(master, workers, "routes", "thread" if is_down else "accent")
     if is_down:
         return "The master is a single point of failure."
     return "Every request goes through the master."
@@ -139,14 +143,16 @@ def _paint_master(grid: _GridPainter) -> str:
 
 def _paint_standby(grid: _GridPainter) -> str:
     has_failed_over = grid.down == "n1"
-    clients = grid.tile(grid.cell(0, 3, 1), "clients", fill=_CLIENTS)
-    master = grid.tile(grid.cell(1, 3, 0), "n1", "master", _MASTER)
+    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
+    master = grid.draw_tile(grid.cell_box(1, 3, 0), "n1", "master", _MASTER)
     role, fill = ("master", _MASTER) if has_failed_over else ("standby", "done.bg")
-    standby = grid.tile(grid.cell(1, 3, 2), "n2", role, fill)
-    workers = [grid.tile(grid.cell(2, 3, row), f"n{row + 3}", "worker") for row in range(3)]
+    standby = grid.draw_tile(grid.cell_box(1, 3, 2), "n2", role, fill)
+    workers = [
+        grid.draw_tile(grid.cell_box(2, 3, row), f"n{row + 3}", "worker") for row in range(3)
+    ]
     active = standby if has_failed_over else master
-    grid.arrows(clients, [active], "answers")
-    grid.arrows(active, workers, "routes")
+    grid.draw_arrows(clients, [active], "answers")
+    grid.draw_arrows(active, workers, "routes")
     if has_failed_over:
         grid.draw_vertical_link(master, standby, "timeout", "bad")
         return "Failover: the standby promotes itself after a timeout."
@@ -158,20 +164,20 @@ def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:
     """Draw a network split of two against three nodes, with clients on both sides."""
     half = (grid.box.width - 6) // 2
     wall = grid.box.x + grid.box.width // 2
-    for y in range(grid.top, grid.cell(0, 2, 2).bottom):
+    for y in range(grid.top, grid.cell_box(0, 2, 2).bottom):
         grid.frame.text(wall - 1, y, "##" if grid.scene.glyphs == "ascii" else "▐▌", "bad")
     width = min(20, (half - 2) // 2)
     for left, names in ((grid.box.x, ("n1", "n2")), (wall + 3, ("n3", "n4", "n5"))):
         rejects = by_majority and len(names) == 2
         columns = (left + half // 2 - width - 1, left + half // 2 + 1)
-        cells = [grid.cell(0, 2, row)._replace(width=width) for row in range(3)]
-        clients = grid.tile(cells[0]._replace(x=columns[0]), "clients", fill=_CLIENTS)
+        cells = [grid.cell_box(0, 2, row)._replace(width=width) for row in range(3)]
+        clients = grid.draw_tile(cells[0]._replace(x=columns[0]), "clients", fill=_CLIENTS)
         role = "no quorum" if rejects else "master"
         fill = "done.bg" if rejects else _MASTER
-        leader = grid.tile(cells[1]._replace(x=columns[0]), names[0], role, fill)
+        leader = grid.draw_tile(cells[1]._replace(x=columns[0]), names[0], role, fill)
         for x, name in zip(columns, names[1:], strict=False):
             role = "no quorum" if rejects else "follower"
-            grid.tile(cells[2]._replace(x=x), name, role, "done.bg" if rejects else _NODE)
+            grid.draw_tile(cells[2]._replace(x=x), name, role, "done.bg" if rejects else _NODE)
         reply, colour = ("“Try again”", "warn") if rejects else ("“Got it”", "good")
         grid.frame.text(columns[1], _middle_y(clients), f"◀ {reply}", colour, bold=True)
         grid.frame.text(columns[1], _middle_y(leader), f"{len(names)} of 5 nodes", "muted")
@@ -255,7 +261,7 @@ def _paint_partial_views(grid: _GridPainter) -> str:
         dots.line(points[first], points[second], ink_index(Ink("thread")), spacing=2.0)
     for peer in active:
         dots.line(points[0], points[peer], ink_index(Ink("accent", bold=True)), rank=1)
-    dots.onto(grid.frame, box.x, box.y, grid.scene.glyphs)
+    dots.copy_to_frame(grid.frame, box.x, box.y, grid.scene.glyphs)
     for peer, (x, y) in enumerate(points):
         role = "crown" if peer == 0 else "accent" if peer in active else "alive"
         position = box.x + int(x) // DOTS_X, box.y + int(y) // DOTS_Y
@@ -291,11 +297,13 @@ def paint_architecture(
     box = Box(margin, 0, width - 2 * margin, height - 2 - gap - strip_gap)
     sentence = _PAINTERS[architecture](_GridPainter(frame, scene, box, dead_node))
     paint_centred(frame, box, box.bottom + gap, sentence, "title", bold=True)
-    _paint_strip(frame, height - 1, "standby" if architecture == "split-brain" else architecture)
+    _paint_architecture_list(
+        frame, height - 1, "standby" if architecture == "split-brain" else architecture
+    )
     return frame
 
 
-def _paint_strip(frame: Frame, y: int, current: str) -> None:
+def _paint_architecture_list(frame: Frame, y: int, current: str) -> None:
     x = max(0, (frame.width - sum(len(label) + 3 for label in STRIP.values()) + 1) // 2)
     role = "muted"
     for index, (stop, label) in enumerate(STRIP.items()):

@@ -20,7 +20,7 @@ from typing import Final
 
 from talk.pictures.svg import SvgUpdate, TalkDisplay, encode_update
 from tui.draw.frame import Frame
-from tui.draw.svg import background, runs
+from tui.draw.svg import background, text_runs
 from tui.draw.themes import Theme
 from tui.web.dashboard_page import ConnectedViewer, WebServerProcess
 from tui.web.options import LOOPBACK, SiteOptions, url_host
@@ -108,7 +108,7 @@ class AudiencePage:
         ]
         palette = self._stage.palette
         theme = Theme("truecolor", palette)
-        rows = {y: list(runs(frame, y, theme)) for y in changed}
+        rows = {y: list(text_runs(frame, y, theme)) for y in changed}
         return SvgUpdate(
             frame.width,
             frame.height,

@@ -343,13 +343,13 @@ class Director:
         - Start the next script.
         - Open the next slide.
         """
-        return self._collect_commands(lambda: self._forward(moment))
+        return self._collect_commands(lambda: self._step_forward(moment))
 
     def step_backward(self, moment: StageMoment) -> list[Order]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
         return self._collect_commands(lambda: self._step_backward(moment))
 
-    def _forward(self, moment: StageMoment) -> None:
+    def _step_forward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.place < 0:
             self._open_slide(0, moment, returning=False, fresh=False)
@@ -387,7 +387,7 @@ class Director:
             return
         self._skip_warned_at = None
         self._end_cue(cue_index, "skipped", moment)
-        self._forward(moment)
+        self._step_forward(moment)
 
     def _step_backward(self, moment: StageMoment) -> None:
         self.notice = ""

@@ -239,7 +239,7 @@ class LiveBackend:
     async def _perform_cluster_action(self, demo: Demo, action: Act) -> str:
         match action.verb, action.args:
             case "lose", (share,):
-                return await demo.lab.links.lose(parse_loss_percent(share))
+                return await demo.lab.links.set_packet_loss(parse_loss_percent(share))
             case "slow", (name, time):
                 return await demo.lab.links.slow(NodeId(name), parse_delay_ms(time))
             case "drain", (name,):
@@ -266,7 +266,7 @@ class LiveBackend:
             return await demo.run_quiz_room(room, KEEPS[storage_mode])
         if verb == "count":
             return await demo.count(room)
-        await demo.players.crash(room)
+        await demo.players.crash_room(room)
         return f"crashed {room}"
 
     async def _drain_node(self, demo: Demo, name: NodeId) -> str:

@@ -195,7 +195,7 @@ def alive_members(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(alive), len(consensus.subjects), "known nodes") if alive else UNKNOWN
 
 
-def _count_beliefs(evidence: Evidence, args: Args, *states: MemberState) -> MeasuredValue:
+def _count_peers_with_state(evidence: Evidence, args: Args, *states: MemberState) -> MeasuredValue:
     name = NodeId(args[0])
     observers = live_observers(evidence.view.nodes, evidence.now)
     others = [other for other in observers if other != name]
@@ -208,15 +208,15 @@ def _count_beliefs(evidence: Evidence, args: Args, *states: MemberState) -> Meas
 
 def peers_suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
     doubted = (MemberState.SUSPECT, MemberState.DEAD, MemberState.REMOVED)
-    return _count_beliefs(evidence, args, *doubted)
+    return _count_peers_with_state(evidence, args, *doubted)
 
 
 def peers_marking_dead(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _count_beliefs(evidence, args, MemberState.DEAD, MemberState.REMOVED)
+    return _count_peers_with_state(evidence, args, MemberState.DEAD, MemberState.REMOVED)
 
 
 def peers_marking_alive(evidence: Evidence, args: Args) -> MeasuredValue:
-    return _count_beliefs(evidence, args, MemberState.ALIVE)
+    return _count_peers_with_state(evidence, args, MemberState.ALIVE)
 
 
 def suspicions(evidence: Evidence, _args: Args) -> MeasuredValue:

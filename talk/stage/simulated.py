@@ -136,15 +136,15 @@ class SimulatedBackend:
         act = replace(act, args=tuple(self._resolve_node(watched, arg) for arg in act.args))
         match act.verb:
             case "put":
-                return ActResult(self._put(watched, int(act.args[0])))
+                return ActResult(self._write_answers(watched, int(act.args[0])))
             case "audit":
                 return ActResult(self._audit_writes(watched))
             case "fill":
                 return ActResult(self._fill_room(watched, *act.args))
             case "count":
-                return ActResult(self._count(watched, act.args[0]))
+                return ActResult(self._count_room_answers(watched, act.args[0]))
             case "crash":
-                watched.players.crash(act.args[0])
+                watched.players.crash_room(act.args[0])
                 return ActResult(f"crashed {act.args[0]}")
             case "lose":
                 return ActResult(
@@ -178,7 +178,7 @@ class SimulatedBackend:
         except FaultRefusedError as error:
             raise TalkBackendError(str(error)) from None
 
-    def _put(self, world: WatchedWorld, count: int) -> str:
+    def _write_answers(self, world: WatchedWorld, count: int) -> str:
         players = world.players
 
         def finished_count() -> int:
@@ -196,15 +196,15 @@ class SimulatedBackend:
         if room in self._quizzes:
             raise TalkBackendError(f"{room} is already open; choose another room")
         answer_counts: list[int] = []
-        world.players.quiz(room, KEEPS[storage_mode], answer_counts.append)
+        world.players.run_quiz_room(room, KEEPS[storage_mode], answer_counts.append)
         self._run_until(
             lambda: bool(answer_counts), PUTS_WITHIN_US, f"{room} to acknowledge its answers"
         )
         self._quizzes[room] = (KEEPS[storage_mode], answer_counts[0])
-        self._count(world, room)
+        self._count_room_answers(world, room)
         return f"{room} has acknowledged {answer_counts[0]} answers (kept: {storage_mode})"
 
-    def _count(self, world: WatchedWorld, room: str) -> str:
+    def _count_room_answers(self, world: WatchedWorld, room: str) -> str:
         if room not in self._quizzes:
             raise TalkBackendError(
                 f"cannot count the answers in {room}; open it first with `fill {room} heir`"

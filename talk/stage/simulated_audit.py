@@ -43,6 +43,6 @@ class AuditedSimulation(WatchedWorld):
         nodes = [host.node for host in hosts if host.node is not None]
         return len(nodes) >= self.world.config.data.read_quorum and all(
             not node.transfers.receiving
-            and all(hints.target == faults[0].subject for hints in node.hints.depths())
+            and all(hints.target == faults[0].subject for hints in node.hints.counts_by_target())
             for node in nodes
         )

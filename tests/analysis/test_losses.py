@@ -250,7 +250,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
 
 
 def precedes(a: ClientOperation, b: ClientOperation) -> bool:
-    return a.applied_by < b.invoked
+    return a.applied_no_later_than < b.invoked
 
 
 @given(histories(), st.sampled_from([(), ("v0",), ("v1",), ("v2", "v3")]))

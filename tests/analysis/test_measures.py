@@ -10,7 +10,12 @@ import pytest
 
 from cluster.analysis.availability import Availability, Outage
 from cluster.analysis.history import ClientOperation, RunHistory
-from cluster.analysis.masters import MasterHistory, MasterSpan, dual_master_us, shared_terms
+from cluster.analysis.masters import (
+    MasterHistory,
+    MasterSpan,
+    dual_master_us,
+    terms_with_several_masters,
+)
 from cluster.analysis.measures import RunMetrics, compute_run_metrics, count_moves
 from cluster.config import SECOND
 from cluster.facts import Fact, NodeStarted, Payload, ProcessObserved, TermBegan, TermEnded
@@ -42,12 +47,12 @@ def test_operations_are_counted_in_the_bucket_of_their_start_time() -> None:
         (200, 1, 0, 0),
     ]
     assert made.availability == 2 / 4
-    assert made.buckets[1].share is None
+    assert made.buckets[1].success_rate is None
 
 
 def test_empty_history_has_no_availability_figure() -> None:
     assert check_history().availability is None
-    assert check_history().longest_outage.us == 0
+    assert check_history().longest_outage.duration_us == 0
 
 
 def test_late_response_does_not_count_as_available() -> None:
@@ -87,7 +92,7 @@ def test_outage_of_a_pending_operation_starts_at_the_last_success() -> None:
 
 
 def test_idle_period_is_not_an_outage() -> None:
-    assert check_history(write("a", 10, 20), write("b", 900, 905)).longest_outage.us == 10
+    assert check_history(write("a", 10, 20), write("b", 900, 905)).longest_outage.duration_us == 10
 
 
 def test_unresolved_outage_lasts_until_the_end_of_the_run() -> None:
@@ -96,7 +101,10 @@ def test_unresolved_outage_lasts_until_the_end_of_the_run() -> None:
 
 
 def test_unfinished_operation_extends_the_outage_to_the_end_of_the_run() -> None:
-    assert check_history(write("a", 10, 20), write("b", 100), until=1_000).longest_outage.us == 900
+    assert (
+        check_history(write("a", 10, 20), write("b", 100), until=1_000).longest_outage.duration_us
+        == 900
+    )
 
 
 def test_one_success_is_enough_to_end_an_outage() -> None:
@@ -115,10 +123,10 @@ def test_request_that_fails_after_recovery_still_counts_towards_the_outage() -> 
 def test_live_outage_grows_while_a_request_is_pending() -> None:
     running = Availability(0)
     running.add(story(write("a", 0, 10))[0])
-    assert running.outage(500).us == 0
-    assert running.outage(500, waiting_since=100) == Outage(100, 500)
+    assert running.current_outage(500).duration_us == 0
+    assert running.current_outage(500, waiting_since=100) == Outage(100, 500)
     running.add(story(refused(write("b", 50, 300)))[0])
-    assert running.outage(500, waiting_since=100) == Outage(50, 500)
+    assert running.current_outage(500, waiting_since=100) == Outage(50, 500)
     assert running.longest_outage(700) == Outage(50, 700)
 
 
@@ -146,9 +154,11 @@ def test_term_with_two_masters_is_reported_even_without_overlap() -> None:
         MasterSpan(N2, 4, 40),
         MasterSpan(N1, 4, 1, 2),
     ]
-    assert shared_terms(reigns) == (3, 4)
+    assert terms_with_several_masters(reigns) == (3, 4)
     assert (
-        shared_terms([MasterSpan(N1, 0, 0, 9), MasterSpan(N2, 0, 0, 9), MasterSpan(N1, 1, 0, 9)])
+        terms_with_several_masters(
+            [MasterSpan(N1, 0, 0, 9), MasterSpan(N2, 0, 0, 9), MasterSpan(N1, 1, 0, 9)]
+        )
         == ()
     )
 

@@ -408,7 +408,7 @@ def tell(
         "keys": len(log.changes),
         "keys_unread": unread,
         "ended_by_themselves": len(ended),
-        "longest_outage_s": round(registers.longest_outage.us / SECOND, 2),
+        "longest_outage_s": round(registers.longest_outage.duration_us / SECOND, 2),
         "whole_after_s": round(whole_s, 1),
     }
     print(json.dumps(figures), flush=True)

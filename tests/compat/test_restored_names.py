@@ -152,7 +152,7 @@ def test_crdt_functions_take_plain_values() -> None:
     assert old("cluster.model.values.register:values")(register.entries) == ["x"]
     members = call("aset:delta", crdt.SetAdd(("b", "a")), ("a", 1)).members
     assert old("cluster.model.values.aset:elements")(members) == ["a", "b"]
-    assert crdt.plain(call("lww:apply", "x", ("a", 1), 9)) == "x"
+    assert crdt.to_json_value(call("lww:apply", "x", ("a", 1), 9)) == "x"
 
 
 def test_chronicle_records_operations_by_number() -> None:

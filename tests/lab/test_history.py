@@ -110,7 +110,7 @@ def test_pending_operation_is_a_maybe_and_counts_toward_the_outage() -> None:
     log = LoadHistory(0, kept_max=10)
     first = log.begin_operation("write", "k", 10, b"a")
     assert (first.outcome, first.ended) == ("maybe", 0)
-    assert log.running.outage(90, log.waiting_since()) == Outage(10, 90)
+    assert log.running.current_outage(90, log.waiting_since()) == Outage(10, 90)
     log.end(first, "ok", 95)
     assert log.waiting_since() is None
     second = log.begin_operation("write", "k", 100, b"b", (b"a", b"from elsewhere"))

@@ -68,6 +68,6 @@ async def test_heal_on_lossy_links_names_the_command_that_ends_the_loss(tmp_path
     links = LabLinks(LabNodes(tmp_path), LabFactEmitter(lambda _fact: None), UndoStack())
     with raises_kind(LabError, "not-cut"):
         await links.heal()
-    await links.lose(20)
+    await links.set_packet_loss(20)
     with raises_kind(LabError, "not-cut", "lose nothing"):
         await links.heal()

@@ -46,7 +46,7 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
         await rejection(lab.restart(N1)),
         await rejection(lab.links.partition((N1, N2))),
         await rejection(lab.links.heal()),
-        await lab.links.lose(20),
+        await lab.links.set_packet_loss(20),
         await rejection(lab.links.heal()),
         await lab.links.partition((N1,)),
         lab.next_undo_label(),

@@ -161,4 +161,4 @@ async def test_reported_counts_are_consistent() -> None:
     assert totals[-1].unreadable == -1
     total = workload.history.running.total
     assert totals[-1].answered == total.ok / total.attempted_count == 1.0
-    assert totals[-1].outage_us >= workload.history.running.longest.us
+    assert totals[-1].outage_us >= workload.history.running.longest.duration_us

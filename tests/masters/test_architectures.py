@@ -18,7 +18,7 @@ from cluster.messages import (
 )
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from tests.masters.small_cluster import FOUNDERS, Mastered
 
 KINDS: tuple[ArchitectureName, ...] = ("single", "primary", "failover", "majority", "masterless")
@@ -43,7 +43,7 @@ def test_counters_and_deletes_work_in_every_architecture(kind: ArchitectureName)
         assert answer.outcome == "ok"
     counted = them.ask("n4", GetRequest(b"votes"))
     assert isinstance(counted, ReadResponse)
-    assert typed(counted.versions) == ("counter", 10)
+    assert type_and_value(counted.versions) == ("counter", 10)
     assert them.put("n2", "gone", "soon") == "ok"
     read = them.ask("n3", GetRequest(b"gone"))
     assert isinstance(read, ReadResponse)

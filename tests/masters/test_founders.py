@@ -70,7 +70,7 @@ def test_member_that_joined_unchecked_neither_follows_nor_votes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """A node of an earlier release admits members without comparing founders."""
-    monkeypatch.setattr(FoundingVoters, "differ", lambda *_: False)
+    monkeypatch.setattr(FoundingVoters, "has_other_voters", lambda *_: False)
     cluster = ThreeVoters("n1", "n2")
     cluster.configure("n3", FIVE)
     cluster.start("n3")

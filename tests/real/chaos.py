@@ -18,7 +18,7 @@ from cluster.lab.processes import NodeAddresses
 from cluster.messages import ReadResponse, Refusal
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 
 Kind = Literal["kill", "pause", "cut", "partition", "isolate", "wipe"]
 LASTS_S: Final[dict[Kind, tuple[float, float]]] = {
@@ -100,7 +100,7 @@ class Counting:
         """Read a counter with a quorum of R replicas."""
         answer = await self._client(door).get(_key(which))
         assert isinstance(answer, ReadResponse), f"{door.name} does not read {which}: {answer}"
-        found = typed(answer.versions)
+        found = type_and_value(answer.versions)
         if found is None:
             return 0
         kind, value = found

@@ -75,7 +75,7 @@ class Show:
     def home(self, room: str, at: str = "") -> NodeId | None:
         """Return the room's home according to one node."""
         node = self.world.node(at) if at else self.world.live()[0]
-        return node.rooms.homes.home(room)
+        return node.rooms.homes.assigned_node(room)
 
     def settled(self, *rooms: str) -> bool:
         """Return whether every room has exactly one process, which serves at its home."""
@@ -83,7 +83,9 @@ class Show:
             found = self.processes(room)
             if len(found) != 1 or found[0][1].status != "serving":
                 return False
-            if any(node.rooms.homes.home(room) != found[0][0] for node in self.world.live()):
+            if any(
+                node.rooms.homes.assigned_node(room) != found[0][0] for node in self.world.live()
+            ):
                 return False
         return True
 

@@ -18,7 +18,7 @@ from cluster.values.rooms import (
     FENCED,
     Token,
     encode_checkpoint,
-    fence_text,
+    format_fence_error,
     read_fence,
     room_key,
 )
@@ -43,7 +43,7 @@ class OldReplicaWritten(Struct, array_like=True, tag=7):
 
 
 def test_release_0_1_reads_the_token_from_current_messages() -> None:
-    text = fence_text(HIGHER, "n2")
+    text = format_fence_error(HIGHER, "n2")
     refusal = msgspec.msgpack.encode(Refusal(409, FENCED, text, 41))
     written = msgspec.msgpack.encode(ReplicaWritten(5, text, 41))
     assert msgspec.msgpack.decode(refusal, type=OldRefusal) == OldRefusal(409, "fenced", text)

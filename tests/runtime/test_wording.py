@@ -81,7 +81,7 @@ def store_messages(path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]
     store = Store(path, "n1", "test", 64)
     yield rejection().replace(f" {os.getpid()}.", " PID.")
     monkeypatch.setattr(DiskHealth, "_has_space", lambda _health: False)
-    yield store._health.describe(OSError())
+    yield store._health.describe_commit_error(OSError())
     moved = path.rename(path.with_name("moved"))
     yield store._health.missing_file_error()
     moved.rename(path)

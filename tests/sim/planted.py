@@ -55,7 +55,7 @@ def new_owner_readable_at_once() -> Generator[None]:
 @contextmanager
 def dead_accepted_from_push_pull() -> Generator[None]:
     """Accept a death from a push-pull exchange as if it had been gossiped."""
-    honest = Membership.learn
+    honest = Membership.apply_peer_update
 
     def credulous(self: Membership, claim: Any, via: Any, teller: Any) -> None:
         dead = via == "pushpull" and claim.state is MemberState.DEAD and claim.name != self.me
@@ -65,7 +65,7 @@ def dead_accepted_from_push_pull() -> Generator[None]:
             honest(self, claim, via, teller)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Membership, "learn", credulous)
+        patch.setattr(Membership, "apply_peer_update", credulous)
         yield
 
 

@@ -117,7 +117,7 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
     host.disk.begin()
     host.disk.end()
     world.run(world.now + 10 * SECOND)
-    assert node.hints.depths() == ()
+    assert node.hints.counts_by_target() == ()
     assert host.disk.durable.hints == {}
     for owner in ring.owners[partition]:
         assert world.hosts[owner].disk.record(partition, b"late") == record, owner

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config import DEMO, SECOND
-from cluster.sim.faults import Episode, FaultEpisodeInjector, victims
+from cluster.sim.faults import Episode, FaultEpisodeInjector, nodes_allowed_to_lose_data
 from cluster.sim.options import NAMES, FaultsName, draw_options
 from cluster.sim.schedules import fault_rates, generate_faults
 from cluster.sim.simulator import World
@@ -42,7 +42,7 @@ def test_hell_includes_every_fault_kind() -> None:
 def test_fewer_than_w_nodes_ever_lose_a_disk(seed: int) -> None:
     options = draw_options(seed, "hell", MINUTE)
     losing = {e.subject for e in generate_faults(options) if FAULTS[e.kind].destructive}
-    assert losing <= set(victims(options))
+    assert losing <= set(nodes_allowed_to_lose_data(options))
     assert len(losing) < options.write_quorum
     assert options.read_quorum + options.write_quorum > options.replicas
 

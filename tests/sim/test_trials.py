@@ -26,7 +26,7 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
     trial = Trial(draw_options(seed, faults, LASTING_US, rooms=rooms))
     result = trial.run()
     broken = result.broken and f"{result.broken.check}: {result.broken.message}"
-    assert not broken, "\n".join([*result.options.lines(), broken])
+    assert not broken, "\n".join([*result.options.format_lines(), broken])
     assert result.operations["ok"] > 0
     assert all(result.checked[judge] for judge in ("answers", "dots", "exact", "facts", "outcomes"))
     if rooms:

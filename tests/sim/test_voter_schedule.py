@@ -71,7 +71,7 @@ def ignore_commit_counts(patch: pytest.MonkeyPatch) -> None:
 
 def ignore_founders(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(FoundingVoters, "verify_disk", lambda *_: True)
-    patch.setattr(FoundingVoters, "differ", lambda *_: False)
+    patch.setattr(FoundingVoters, "has_other_voters", lambda *_: False)
     patch.setattr(FoundingVoters, "accept_checksum", lambda *_: True)
 
 

@@ -32,8 +32,8 @@ from cluster.values.versions import (
     fingerprint,
     merkle_leaf_index,
     merkle_leaf_range,
-    position,
     put,
+    scan_position,
 )
 from tests.world import World
 
@@ -98,7 +98,7 @@ def test_fingerprint_covers_the_key_and_value_but_not_the_context_order() -> Non
 @pytest.mark.parametrize("leaves", [1, 256, 1024])
 def test_every_leaf_is_one_range_of_positions(leaves: int) -> None:
     for i in range(500):
-        place = position(b"%d" % i)
+        place = scan_position(b"%d" % i)
         first, end = merkle_leaf_range(merkle_leaf_index(place, leaves), leaves)
         assert first <= place < end
         edge = int.from_bytes(first, "big")

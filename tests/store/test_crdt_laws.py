@@ -32,10 +32,10 @@ from cluster.values.crdt import (
     apply_update,
     merge_seen_dots,
     merge_states,
-    plain,
     seen_dots,
+    to_json_value,
 )
-from cluster.values.typed_records import PREFIX, UpdateRejection, typed, update_versions
+from cluster.values.typed_records import PREFIX, UpdateRejection, type_and_value, update_versions
 from cluster.values.versions import EMPTY, TypeName, Versions, merge, put
 from tests.message_data import extract_data
 
@@ -128,7 +128,7 @@ def test_reordered_and_duplicated_deltas_produce_the_full_state(kind: TypeName) 
         for change in data.draw(st.permutations(deltas + deltas[:3])):
             by_deltas = merge_states(by_deltas, change)
         by_states = merge_states(merge_states(held[0], held[1]), held[2])
-        assert plain(by_deltas) == plain(by_states)
+        assert to_json_value(by_deltas) == to_json_value(by_states)
         assert by_deltas == by_states
 
     holds()
@@ -183,7 +183,7 @@ class Key(RuleBasedStateMachine):
 
     def read(self) -> int:
         whole = merge(merge(self.held[0], self.held[1]), self.held[2])
-        found = typed(whole)
+        found = type_and_value(whole)
         if found is None:
             assert all(s.value is None for s in whole.siblings)
             return 0
@@ -199,7 +199,7 @@ class Key(RuleBasedStateMachine):
     @invariant()
     def nobody_sees_more_or_less_than_it_knows(self) -> None:
         for at in range(REPLICAS):
-            found = typed(self.held[at])
+            found = type_and_value(self.held[at])
             assert (found[1] if found else 0) == sum(self.added[n] for n in self.knows[at])
 
 
@@ -286,7 +286,7 @@ class SetKey(RuleBasedStateMachine):
     @invariant()
     def everybody_shows_exactly_what_stands(self) -> None:
         for at in range(REPLICAS):
-            found = typed(self.held[at])
+            found = type_and_value(self.held[at])
             shown = found[1] if found is not None else []
             assert isinstance(shown, list)
             if found is None or not any(s.value is None for s in self.held[at].siblings):
@@ -301,29 +301,29 @@ def test_an_addition_wins_over_a_concurrent_removal() -> None:
     a = apply_update(TYPES["set"].empty, SetAdd(("x",)), ("a", 1))
     removed = apply_update(a, SetRemove(("x",)), ("b", 1))
     again = apply_update(a, SetAdd(("x",)), ("a", 2))
-    assert plain(removed) == []
-    assert plain(merge_states(removed, again)) == ["x"]
+    assert to_json_value(removed) == []
+    assert to_json_value(merge_states(removed, again)) == ["x"]
 
 
 def test_an_update_of_a_field_wins_over_its_concurrent_removal() -> None:
     a = apply_update(TYPES["map"].empty, MapUpdate("tags", SetAdd(("old",))), ("a", 1))
     removed = apply_update(a, MapRemove("tags"), ("b", 1))
     updated_field = apply_update(a, MapUpdate("tags", SetAdd(("new",))), ("a", 2))
-    assert plain(removed) == {}
-    assert plain(merge_states(removed, updated_field)) == {"tags": ["new"]}
+    assert to_json_value(removed) == {}
+    assert to_json_value(merge_states(removed, updated_field)) == {"tags": ["new"]}
 
 
 def test_concurrent_field_updates_of_different_types_are_both_kept() -> None:
     a = apply_update(TYPES["map"].empty, MapUpdate("x", CounterAdd(2)), ("a", 1))
     b = apply_update(TYPES["map"].empty, MapUpdate("x", SetAdd(("e",))), ("b", 1))
-    assert plain(merge_states(a, b)) == {"x": {"counter": 2, "set": ["e"]}}
+    assert to_json_value(merge_states(a, b)) == {"x": {"counter": 2, "set": ["e"]}}
 
 
 def test_causally_later_lww_write_wins_despite_clock_skew() -> None:
     ahead = apply_update(TYPES["lww"].empty, LwwSet("ahead"), ("a", 1), 9_000)
     behind = apply_update(ahead, LwwSet("behind"), ("b", 1), 5)
-    assert plain(merge_states(ahead, behind)) == "behind"
-    assert plain(merge_states(behind, ahead)) == "behind"
+    assert to_json_value(merge_states(ahead, behind)) == "behind"
+    assert to_json_value(merge_states(behind, ahead)) == "behind"
 
 
 def update(held: Versions, change: Update, actor: str = "n1.1.1") -> Versions:
@@ -338,17 +338,17 @@ def test_key_keeps_its_type_until_a_put_with_its_context_replaces_it() -> None:
     assert isinstance(refused, UpdateRejection)
     assert refused.code == "wrong-type"
     replaced = put(counted, counted.context, "n1.1.1", b"plain", "text/plain", 1)
-    assert typed(replaced) is None
+    assert type_and_value(replaced) is None
     assert isinstance(
         update_versions(replaced, "n1.1.1", CounterAdd(1), 1, LIMITS), UpdateRejection
     )
     deleted = put(replaced, replaced.context, "n1.1.1", None, "", 1)
-    assert typed(update(deleted, SetAdd(("x",)))) == ("set", ["x"])
+    assert type_and_value(update(deleted, SetAdd(("x",)))) == ("set", ["x"])
 
 
 def test_concurrent_values_of_different_types_are_a_conflict() -> None:
     both = merge(update(EMPTY, CounterAdd(1)), update(EMPTY, SetAdd(("x",)), "n2.1.1"))
-    assert typed(both) is None
+    assert type_and_value(both) is None
     refused = update_versions(both, "n1.1.1", CounterAdd(1), 1, LIMITS)
     assert isinstance(refused, UpdateRejection)
     assert refused.code == "type-conflict"
@@ -357,7 +357,7 @@ def test_concurrent_values_of_different_types_are_a_conflict() -> None:
 def test_invalid_bytes_with_a_crdt_content_type_are_not_a_typed_value() -> None:
     for blob in (b"", b"\xc1", b"\x92\x81\xa1x\x01\x92\x80\x90"):
         forged = put(EMPTY, {}, "n1.1.1", blob, "application/vnd.masterless.counter", 1)
-        assert typed(forged) is None
+        assert type_and_value(forged) is None
 
 
 def test_growth_past_a_limit_is_rejected_but_removal_is_allowed() -> None:
@@ -395,5 +395,5 @@ def test_counter_overflow_is_rejected() -> None:
 def test_arbitrary_bytes_with_a_crdt_content_type_never_raise(blob: bytes) -> None:
     for name in TYPES:
         held = put(EMPTY, {}, "n1.1.1", blob, PREFIX + name, 0)
-        typed(held)
+        type_and_value(held)
         update_versions(held, "n2.1.1", CounterAdd(1), 0, LIMITS)

@@ -215,7 +215,7 @@ def test_leaving_node_hands_its_hints_to_other_nodes(world: World) -> None:
     assert sum(h.count for h in world.told(HintsHandedOver, by=keeper)) >= kept
     world.start("n2")
     world.until(world.agreed, 10, "n2 to be back")
-    world.until(lambda: not any(n.hints.depths() for n in world.live()), 10, "hints home")
+    world.until(lambda: not any(n.hints.counts_by_target() for n in world.live()), 10, "hints home")
     held = world.node("n2")
     mine = [i for i in range(120) if held.placement.owns(partition_of(b"later%d" % i, 64))]
     assert mine

@@ -40,7 +40,9 @@ def test_overdue_hints_expire_after_a_restart(single_node: World) -> None:
     single_node.kill("n1")
     single_node.change_disk("n1", *hints_of_mixed_age(now))
     single_node.start("n1")
-    assert single_node.node("n1").hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
+    assert single_node.node("n1").hints.counts_by_target() == (
+        HintCount(ABSENT, 40, now - 20 * SECOND),
+    )
     single_node.until(lambda: bool(single_node.told(HintsExpired)), 5)
     assert single_node.told(HintsExpired) == [HintsExpired(ABSENT, 20, now - 20 * SECOND)]
 
@@ -60,9 +62,9 @@ async def test_hints_from_lmdb_expire_oldest_first(single_node: World, tmp_path:
         hints.load()
     finally:
         store.close()
-    assert hints.depths() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
+    assert hints.counts_by_target() == (HintCount(ABSENT, 40, now - 20 * SECOND),)
     hints.retry_delivery(ABSENT)
-    assert hints.depths() == (HintCount(ABSENT, 20, now - SECOND),)
+    assert hints.counts_by_target() == (HintCount(ABSENT, 20, now - SECOND),)
 
 
 def test_rewriting_a_key_keeps_the_stored_age_of_its_hint(single_node: World) -> None:
@@ -77,4 +79,4 @@ def test_hint_from_the_future_does_not_hide_newer_hints(single_node: World) -> N
     single_node.kill("n1")
     single_node.change_disk("n1", PutHint(ABSENT, 3, b"key", now + 3_600 * SECOND))
     single_node.start("n1")
-    assert single_node.node("n1").hints.depths() == (HintCount(ABSENT, 1, now),)
+    assert single_node.node("n1").hints.counts_by_target() == (HintCount(ABSENT, 1, now),)

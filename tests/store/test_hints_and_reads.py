@@ -53,12 +53,14 @@ def test_a_hint_is_not_dropped_on_restart() -> None:
     for key in keys(30):
         put(world, at, key, b"v")
     world.run(0.5)
-    before = {n.name: n.hints.depths() for n in world.live() if n.hints.depths()}
+    before = {
+        n.name: n.hints.counts_by_target() for n in world.live() if n.hints.counts_by_target()
+    }
     assert before
     for name in before:
         world.kill(name)
         world.start(name)
-        assert world.node(name).hints.depths() == before[name]
+        assert world.node(name).hints.counts_by_target() == before[name]
 
 
 def test_hint_expiry_is_reported_and_the_record_still_reaches_its_owner() -> None:

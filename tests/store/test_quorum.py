@@ -35,7 +35,7 @@ from cluster.sim.simulator import NO_SPACE
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import EMPTY, Context, put
 from tests.message_data import extract_data
 from tests.world import World
@@ -545,7 +545,10 @@ def test_partial_counter_on_fallback_nodes_is_not_returned_as_the_total(world: W
     for key in keys:
         world.call("n2", UpdateRequest(key, CounterAdd(1)))
         response = world.call("n1", GetRequest(key))
-        assert isinstance(response, Refusal) or typed(response.versions) == ("counter", 101)
+        assert isinstance(response, Refusal) or type_and_value(response.versions) == (
+            "counter",
+            101,
+        )
 
 
 def test_former_owners_do_not_report_a_key_as_absent() -> None:

@@ -17,7 +17,7 @@ from cluster.values.crdt import (
     Update,
 )
 from cluster.values.members import MemberState
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from tests.world import World
 
 KEY = b"list"
@@ -34,7 +34,7 @@ def apply(world: World, node: str, update: Update) -> None:
 def value(world: World) -> object:
     response = world.call(world.owners(KEY)[0], GetRequest(KEY, r=3))
     assert isinstance(response, ReadResponse)
-    result = typed(response.versions)
+    result = type_and_value(response.versions)
     assert result is not None
     return result[1]
 
@@ -104,7 +104,7 @@ def test_removal_without_a_read_quorum_is_rejected(detected: bool) -> None:
     assert (response.status, response.error) == (503, "no quorum")
     record = world.hosts[world.node("n1").name].disk.record(PARTITION, KEY)
     assert record is not None
-    assert typed(record.versions) == ("set", ["milk"])
+    assert type_and_value(record.versions) == ("set", ["milk"])
 
 
 def test_register_is_set_without_a_read_quorum(world: World) -> None:

@@ -26,7 +26,7 @@ from cluster.messages import (
 from cluster.store.ring import partition_of
 from cluster.values.crdt import CounterAdd
 from cluster.values.members import MemberState, NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Context, Versions
 from tests.message_data import extract_data
 from tests.world import World
@@ -306,7 +306,7 @@ def test_counter_restarts_from_zero_after_its_tombstone_is_reaped(world: World) 
     for at in NAMES:
         assert isinstance(world.call(at, UpdateRequest(key, CounterAdd(1))), WriteResponse)
     world.run(0.2)
-    assert {typed(found(world, at, key)) for at in NAMES} == {("counter", 5)}
+    assert {type_and_value(found(world, at, key)) for at in NAMES} == {("counter", 5)}
 
 
 def inject_fault(world: World, rng: Random, fault: str, victim: str) -> None:

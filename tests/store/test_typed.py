@@ -31,7 +31,7 @@ from cluster.values.crdt import (
     Update,
 )
 from cluster.values.members import MemberState, NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import merge
 from tests.world import World
 
@@ -52,7 +52,7 @@ def update(world: World, at: str, key: bytes, change: Update) -> WriteResponse:
 def read(world: World, at: str, key: bytes) -> tuple[str, object] | None:
     response = world.call(at, GetRequest(key))
     assert isinstance(response, ReadResponse), response
-    return typed(response.versions)
+    return type_and_value(response.versions)
 
 
 def test_concurrent_updates_through_all_nodes_converge(world: World) -> None:
@@ -167,7 +167,7 @@ def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
     world.run(1)
     held = [world.node(name).replica.read(partition_of(key, 64), key) for name in world.owners(key)]
     whole = merge(merge(held[0], held[1]), held[2])
-    assert typed(whole) == ("counter", 3)
+    assert type_and_value(whole) == ("counter", 3)
     assert {read(world, at, key) for at in NAMES} <= {("counter", 3)}
     dots: dict[tuple[str, int], set[bytes | None]] = {}
     for _, _, packet in world.sent:

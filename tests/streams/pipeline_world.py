@@ -83,12 +83,12 @@ class Books:
         for each in stages:
             if each.source is not None:
                 found["arrived"] += each.source.arrived(self._world.now)
-                found["waiting"] += each.source.waiting(self._world.now)
+                found["waiting"] += each.source.waiting_count(self._world.now)
             found["refused"] += each.refused
             found["queued"] += each.held
             if each.outlet is not None:
                 found["lost"] += each.outlet.lost
-                found["unsure"] += each.outlet.unconfirmed
+                found["unsure"] += each.outlet.unconfirmed_count
             else:
                 found["delivered"] += each.left
         return found

@@ -216,14 +216,18 @@ def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: in
     for ledger in ledgers:
         for item in rng.sample(items, len(items)):
             if rng.random() < 0.6:
-                assert ledger.learn(item, 0) != ledger.learn(item, 0)
+                assert ledger.add_if_new(item, 0) != ledger.add_if_new(item, 0)
     left, right = ledgers
     for teller, asker in ((left, right), (right, left)):
         wanted = teller.is_behind_peer(asker.stream_positions())
-        news = [asker.learn(item, 0) for item in teller.missing(asker.stream_positions(), 0)]
+        news = [
+            asker.add_if_new(item, 0)
+            for item in teller.messages_missing_from(asker.stream_positions(), 0)
+        ]
         assert all(news)
         assert wanted == any(
-            teller.learn(i, 0) for i in list(asker.missing(teller.stream_positions(), 0))
+            teller.add_if_new(i, 0)
+            for i in list(asker.messages_missing_from(teller.stream_positions(), 0))
         )
     assert not left.is_behind_peer(right.stream_positions())
     assert not right.is_behind_peer(left.stream_positions())
@@ -235,12 +239,12 @@ def test_message_log_is_bounded_and_ignores_duplicates() -> None:
     for epoch in range(40):
         for number in range(1, 30):
             item = BroadcastItem("t", NodeId("n1"), epoch, number, b"x")
-            ledger.learn(item, 0)
-            assert not ledger.learn(item, 0)
+            ledger.add_if_new(item, 0)
+            assert not ledger.add_if_new(item, 0)
     assert len(ledger) == 100
     assert len(ledger.stream_positions()) <= 20
     for number in range(1_000, 2_000):
-        ledger.learn(BroadcastItem("t", NodeId("n2"), 1, number, b"x"), 0)
+        ledger.add_if_new(BroadcastItem("t", NodeId("n2"), 1, number, b"x"), 0)
     assert max(len(head.above) for head in ledger.stream_positions()) <= 50
 
 

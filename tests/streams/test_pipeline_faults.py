@@ -120,8 +120,12 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
             case "send" | "drop":
                 for items in outlet.take_sendable_batches(7):
                     if what == "send":
-                        assert inlet.take(outlet.link, outlet.batch, outlet.sent, len(items))
-                        again = inlet.take(outlet.link, outlet.batch, outlet.sent, len(items))
+                        assert inlet.record_batch(
+                            outlet.link, outlet.batch, outlet.sent, len(items)
+                        )
+                        again = inlet.record_batch(
+                            outlet.link, outlet.batch, outlet.sent, len(items)
+                        )
                         assert not again
             case "relink":
                 link += 1

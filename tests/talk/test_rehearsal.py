@@ -202,10 +202,10 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
     told = Performance(deck, backend)
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     told.step_forward()
     for _ in range(100):
-        await told.settled()
+        await told.wait_until_idle()
         told.tick()
     (run,) = told.director.runs
     assert run.state == "done", run.step

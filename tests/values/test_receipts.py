@@ -22,7 +22,7 @@ from cluster.values.receipts import (
     issue_receipt,
     trim_receipts,
 )
-from cluster.values.typed_records import typed, update_versions
+from cluster.values.typed_records import type_and_value, update_versions
 from cluster.values.versions import (
     EMPTY,
     Context,
@@ -84,14 +84,14 @@ def test_two_additions_that_replicas_apply_in_opposite_orders_keep_their_element
     add = SetAdd(("e",))
     a = update(update(EMPTY, "a", add, "x"), "a", add, "y")
     b = update(update(EMPTY, "b", add, "y"), "b", add, "x")
-    assert typed(merge(a, b)) == ("set", ["e"])
-    assert typed(merge(a, update(b, "b", SetRemove(("e",)), "z"))) == ("set", [])
+    assert type_and_value(merge(a, b)) == ("set", ["e"])
+    assert type_and_value(merge(a, update(b, "b", SetRemove(("e",)), "z"))) == ("set", [])
 
 
 def test_late_addition_does_not_hide_a_concurrent_addition_from_a_delete() -> None:
     a = update(update(EMPTY, "a", SetAdd(("new",)), "y"), "a", SetAdd(("late",)), "x")
     b = update(EMPTY, "b", SetAdd(("late",)), "x")
-    assert typed(merge(a, put(b, b.context, "b", None, "", 0))) == ("set", ["new"])
+    assert type_and_value(merge(a, put(b, b.context, "b", None, "", 0))) == ("set", ["new"])
 
 
 def test_fingerprint_is_that_of_a_release_without_receipts() -> None:

@@ -152,7 +152,7 @@ class Simulation:
     def wait_until_ready(self) -> None:
         """Run until the nodes agree on the ring, and have transferred all partitions and hints."""
         cluster, deadline = self._cluster, self.now + READY_WITHIN_S
-        while not (cluster.settled() and cluster.one_master() and cluster.hints_delivered()):
+        while not (cluster.settled() and cluster.has_one_master() and cluster.hints_delivered()):
             if self.now >= deadline:
                 raise ClusterError(
                     f"the cluster did not become ready in {READY_WITHIN_S:g} simulated seconds. "

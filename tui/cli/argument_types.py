@@ -10,7 +10,7 @@ from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
 from tui.cli.errors import EXIT_USAGE, CommandError
-from tui.cli.parser import closest
+from tui.cli.parser import suggest_closest
 from tui.engines.registry import ENGINES, example_addresses
 
 ROOM_NAME: Final = r"^[A-Za-z0-9_~-][A-Za-z0-9_.~-]{0,63}\Z"
@@ -69,7 +69,7 @@ def _parse_address(text: str) -> str:
 def _describe_invalid_address(text: str, scheme: str) -> str:
     """Return the error message. It omits the text before the last @, which might be a password."""
     forms = ", ".join(example_addresses())
-    if re.fullmatch(r"[a-z]+", scheme) and (suggestion := closest(scheme, ENGINES)):
+    if re.fullmatch(r"[a-z]+", scheme) and (suggestion := suggest_closest(scheme, ENGINES)):
         return f"invalid address: unknown scheme {scheme}://; {suggestion}"
     if "@" in text:
         return (
@@ -95,7 +95,9 @@ def parse_header_value(text: str) -> str:
     return text
 
 
-def whole_number(text: str, minimum: int, maximum: int, value_name: str, requirement: str) -> int:
+def parse_whole_number(
+    text: str, minimum: int, maximum: int, value_name: str, requirement: str
+) -> int:
     """Parse a number from `minimum` to `maximum`. `value_name` and `requirement` describe it in the error message."""
     if not (text.isascii() and text.isdigit() and minimum <= int(text) <= maximum):
         raise argparse.ArgumentTypeError(f"invalid {value_name} {text!r}: must be {requirement}")
@@ -103,12 +105,12 @@ def whole_number(text: str, minimum: int, maximum: int, value_name: str, require
 
 
 def parse_node_count(text: str) -> int:
-    return whole_number(text, 1, 30, "number of nodes", "a whole number from 1 to 30")
+    return parse_whole_number(text, 1, 30, "number of nodes", "a whole number from 1 to 30")
 
 
 def port(text: str) -> int:
     """Parse a TCP port number. Port 0 selects a free port."""
-    return whole_number(text, 0, 65_535, "port", "between 0 and 65535")
+    return parse_whole_number(text, 0, 65_535, "port", "between 0 and 65535")
 
 
 def parse_seconds(text: str) -> float:
@@ -142,7 +144,7 @@ def non_negative_integer(text: str) -> int:
 
 def parse_milliseconds(text: str) -> int:
     """Parse an integer number of milliseconds between 0 and 60,000."""
-    return whole_number(text, 0, 60_000, "duration", "between 0 and 60000 milliseconds")
+    return parse_whole_number(text, 0, 60_000, "duration", "between 0 and 60000 milliseconds")
 
 
 def read_standard_input() -> bytes:

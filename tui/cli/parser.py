@@ -19,7 +19,7 @@ from tui.cli.output import warn
 Run = Callable[[argparse.Namespace], int]
 
 
-def closest(word: str, candidates: Iterable[str]) -> str:
+def suggest_closest(word: str, candidates: Iterable[str]) -> str:
     """Return a "did you mean" suggestion for a misspelled word, or an empty string if nothing is
     similar.
     """
@@ -51,7 +51,11 @@ class Parser(OptionParser):
         for argument in self._arguments:
             option = argument.partition("=")[0]
             is_known = any(name.startswith(option) for name in known)
-            if option.startswith("--") and not is_known and (suggestion := closest(option, known)):
+            if (
+                option.startswith("--")
+                and not is_known
+                and (suggestion := suggest_closest(option, known))
+            ):
                 return f"unknown option {option}; {suggestion}"
         return ""
 
@@ -63,7 +67,11 @@ class Parser(OptionParser):
 
     def _check_value(self, action: argparse.Action, value: Any) -> None:
         choices = [str(choice) for choice in action.choices or ()]
-        if choices and value not in choices and (suggestion := closest(str(value), choices)):
+        if (
+            choices
+            and value not in choices
+            and (suggestion := suggest_closest(str(value), choices))
+        ):
             raise argparse.ArgumentError(action, f"invalid choice {value!r}; {suggestion}")
         super()._check_value(action, value)
 

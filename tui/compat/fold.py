@@ -161,4 +161,4 @@ def polled_member_phrase(fact: Fact, payload: MemberChanged, old: Belief | None)
     """Return the log line for a change in a polled node's opinion, which previously was `old`."""
     row = NodeView(fact.node, beliefs={payload.claim.name: old} if old else {})
     before = ViewDraft(ClusterView(nodes={fact.node: row}))
-    return log_lines.member_changed(payload, replace(fact, basis="polled"), before)
+    return log_lines.describe_member_change(payload, replace(fact, basis="polled"), before)

@@ -22,7 +22,7 @@ from tui.status.state.coverage import common_ring
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import abbreviate_name, abbreviate_names, joined, log_source_label
 from tui.view.model import LAB, OBSERVER, ClusterSample, ClusterView, EventLine, Sample
-from tui.view.series import Series, bucketed, per_second
+from tui.view.series import Series, bucket_points, per_second
 from tui.view.text_width import text_width
 
 Shape = tuple[str, int]
@@ -242,4 +242,4 @@ def cluster_series(
     """Return one cluster-wide metric as a time series for a chart. Each point is the maximum within
     its time slot.
     """
-    return bucketed(((m.at, value(m)) for m in history), now, span_us, columns, use_max=True)
+    return bucket_points(((m.at, value(m)) for m in history), now, span_us, columns, use_max=True)

@@ -22,7 +22,7 @@ from tui.commands import (
     ShowNode,
     ShowRoom,
     completions,
-    moment_before,
+    latest_time_of_day_us,
     parse_command,
 )
 from tui.dashboard.actions import FaultQueue
@@ -221,7 +221,9 @@ class CommandLine:
 
     def _seek_to_time_of_day(self, second: float) -> None:
         now = self._feed.live_time()
-        if notice := self._feed.playback.seek(moment_before(second, now, self._state.zone_us), now):
+        if notice := self._feed.playback.seek(
+            latest_time_of_day_us(second, now, self._state.zone_us), now
+        ):
             self._state.show_notice(notice)
 
     def _press(self, action: Action) -> None:

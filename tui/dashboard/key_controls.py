@@ -18,7 +18,7 @@ from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
-from tui.status.stories.story_selection import keep_stories
+from tui.status.stories.story_selection import update_saved_traces
 from tui.view.key_operation import KeyOperation, describe_operation, mark_label
 
 LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
@@ -82,6 +82,8 @@ class KeyControls:
         view, shown = self._feed.playback.moment(self._feed.view, now)
         simulation = self._feed.simulation if self._feed.playback.following else None
         speed = simulation.state().speed if simulation else None
-        look = keep_stories(self._state.selection.look, view, shown, self.followed_key, speed)
+        look = update_saved_traces(
+            self._state.selection.look, view, shown, self.followed_key, speed
+        )
         if look is not self._state.selection.look:
             self._state.selection = replace(self._state.selection, look=look)

@@ -23,7 +23,7 @@ from tui.dashboard.saving import Saver
 from tui.dashboard.selection import after_key, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import BY_ACTION, Host, offered, start_target
+from tui.keys import BY_ACTION, Host, is_available, start_target
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import Move
 
@@ -93,7 +93,7 @@ class Shortcuts:
         """
         scene, key = self.host.displayed_scene(), BY_ACTION[action]
         node = choose_node(scene.view, scene.now, scene.followed_key, None)
-        if node is None or not offered(key, replace(scene, selected=node)):
+        if node is None or not is_available(key, replace(scene, selected=node)):
             return False
         self.state.selection = replace(self.state.selection, selected=node)
         self.state.show_notice(

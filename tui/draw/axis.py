@@ -195,7 +195,7 @@ class StepAxis(Struct, frozen=True):
         return self.times[0]
 
     @property
-    def last(self) -> int:
+    def last_us(self) -> int:
         return self.column(self.times[-1])
 
 

@@ -20,7 +20,7 @@ from tui.draw.node_layout import (
     LayoutArea,
     circle_layout,
     find_free_box_near,
-    nearby,
+    nearby_boxes,
     overlaps,
     split_dividers,
     spread_node_positions,
@@ -153,7 +153,7 @@ class _ClusterPainter:
         outside the ring are included.
         """
         centre_x, centre_y = self.band.centre
-        for box in nearby(anchor, anchor.width // 2 + 4, rows):
+        for box in nearby_boxes(anchor, anchor.width // 2 + 4, rows):
             x, y = _centre(box)
             if hypot(x - centre_x, y - centre_y) > self.band.radius:
                 yield box
@@ -182,7 +182,9 @@ class _ClusterPainter:
             self.reserved.append(Box(x, y, 1, 1))
             label = pin.labels[-1]
             home = Box(x - len(label) // 2, y, len(label), 1)
-            places = (box for box in nearby(home, len(label), 5) if not overlaps(box, margins, 1))
+            places = (
+                box for box in nearby_boxes(home, len(label), 5) if not overlaps(box, margins, 1)
+            )
             self._label(label, places, Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
@@ -302,7 +304,7 @@ class _ClusterPainter:
             else:
                 frame.put(column, row, SETS[glyphs].alive, healthy)
             frame.hit(column, row, 1, 1, node.name)
-        dots.onto(frame, 0, 0, glyphs, only_blank_cells=True)
+        dots.copy_to_frame(frame, 0, 0, glyphs, only_blank_cells=True)
 
     def _reserved_cells(self) -> set[tuple[int, int]]:
         return {
@@ -326,7 +328,7 @@ class _ClusterPainter:
                 points = _route_arrow(self.arena, source, target, nodes, False, False)
                 visible = [point for point in points[::2] if _cell(point) not in covered]
                 dots.dots(visible, ink_index(Ink("faint" if self.drawing.arrows else "band")))
-        dots.onto(self.frame, 0, 0, self.drawing.glyphs, only_blank_cells=True)
+        dots.copy_to_frame(self.frame, 0, 0, self.drawing.glyphs, only_blank_cells=True)
 
     def _paint_arrows(self) -> None:
         frame, glyphs = self.frame, self.drawing.glyphs
@@ -351,7 +353,7 @@ class _ClusterPainter:
                 points += [(x + steep, y + (not steep)) for x, y in points]
             visible = [point for point in points if _cell(point) not in covered]
             dots.dots(visible, ink_index(Ink(arrow.role)), rank)
-        dots.onto(frame, 0, 0, glyphs, only_blank_cells=True)
+        dots.copy_to_frame(frame, 0, 0, glyphs, only_blank_cells=True)
         for arrow, route in drawn:
             self._paint_arrowhead(arrow, route, covered)
         for arrow, route in drawn:

@@ -62,7 +62,7 @@ class LayoutArea(NamedTuple):
         dy = (2 * box.y + box.height - self.height) * DOTS_Y
         return int((atan2(dx, -dy) / tau - 0.5) % 1.0 * len(self.sides)) % len(self.sides)
 
-    def turn(self, side: int, fraction: float) -> float:
+    def angle_in_side(self, side: int, fraction: float) -> float:
         """Convert a position within one side of a network split to an angle on the circle of nodes.
 
         Each side has its own sector of the circle, and the first side is on the left. The angle is
@@ -115,7 +115,7 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
         return None
     offset = area.rotation if len(area.sides) == 1 else 0.5
     turns = [
-        area.turn(side, (index + offset) / size)
+        area.angle_in_side(side, (index + offset) / size)
         for side, size in enumerate(area.sides)
         for index in range(size)
     ]
@@ -177,7 +177,7 @@ def spread_node_positions(area: LayoutArea) -> tuple[Point, ...]:
     margin = 0.06 if len(area.sides) > 1 else 0.0
     return tuple(
         area.point(
-            area.turn(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
+            area.angle_in_side(side, margin + (1 - 2 * margin) * (index * _GOLDEN_TURN % 1.0)),
             0.9 * sqrt(1 - index / size),
         )
         for side, size in enumerate(area.sides)
@@ -192,14 +192,14 @@ def find_free_box_near(
     side as the point.
     """
     home = _box_at(point, width, 1)
-    for box in nearby(home, width + 2, 3):
+    for box in nearby_boxes(home, width + 2, 3):
         free = area.contains(box) and not overlaps(box, occupied, gap)
         if free and area.split_side_index(box) == area.split_side_index(home):
             return box
     return None
 
 
-def nearby(box: Box, max_dx: int, max_dy: int) -> Iterator[Box]:
+def nearby_boxes(box: Box, max_dx: int, max_dy: int) -> Iterator[Box]:
     """Yield a box and its shifted copies, nearest first."""
     for dx, dy in _offsets_nearest_first(max_dx, max_dy):
         yield Box(box.x + dx, box.y + dy, box.width, box.height)

@@ -48,15 +48,15 @@ def frame_to_svg(frame: Frame, palette: Palette = "dark") -> str:
         f'<g font-family="monospace" font-size="{FONT}" xml:space="preserve">',
     ]
     for y in range(frame.height):
-        parts += (element(run, y) for run in runs(frame, y, theme))
+        parts += (svg_element(run, y) for run in text_runs(frame, y, theme))
     return "".join((*parts, "</g></svg>"))
 
 
 def background(palette: Palette) -> str:
-    return _hex(Theme("truecolor", palette).colours(Ink())[1])
+    return _hex_colour(Theme("truecolor", palette).colours(Ink())[1])
 
 
-def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
+def text_runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
     """Yield one row of a frame as groups of adjacent cells with the same style, from left to right.
     A group's background comes before its text.
     """
@@ -67,13 +67,15 @@ def runs(frame: Frame, y: int, theme: Theme) -> Iterator[TextRun]:
         ink = ink_at(index)
         foreground, background_colour = theme.colours(ink)
         if background_colour != plain:
-            yield TextRun(x, count, "", _hex(background_colour))
+            yield TextRun(x, count, "", _hex_colour(background_colour))
         for start, end in _text_spans(cells, x, x + count):
-            yield TextRun(start, end - start, "".join(cells[start:end]), _hex(foreground), ink.bold)
+            yield TextRun(
+                start, end - start, "".join(cells[start:end]), _hex_colour(foreground), ink.bold
+            )
         x += count
 
 
-def element(run: TextRun, y: int) -> str:
+def svg_element(run: TextRun, y: int) -> str:
     """Return the SVG element that draws a group of identically styled cells in row `y`."""
     x, width = run.x * CELL_W, run.cells * CELL_W
     if not run.text:
@@ -129,5 +131,5 @@ def _text_spans(cells: list[str], start: int, end: int) -> Iterator[tuple[int, i
         yield start + piece.start(), start + piece.end() + piece[0].endswith("W")
 
 
-def _hex(colour: Color) -> str:
+def _hex_colour(colour: Color) -> str:
     return colour.get_truecolor().hex

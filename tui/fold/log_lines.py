@@ -82,7 +82,7 @@ _HEALTH_REASONS: Final = {
 _WRITE_OUTCOMES: Final = {"not written": "not applied", "maybe written": "outcome unknown"}
 
 
-def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phrase | None:
+def describe_member_change(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phrase | None:
     """Return the log line for a change in a node's member list. For an external system that is
     polled, the line can't say which node caused the change.
     """
@@ -96,7 +96,7 @@ def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phr
     source = f" (gossip from {payload.reporter})" if by_gossip else ""
     match state:
         case MemberState.ALIVE:
-            return _member_alive(payload, old, source)
+            return _describe_member_alive(payload, old, source)
         case MemberState.SUSPECT:
             if polled:
                 return Phrase(f"suspects {name}", "warn")
@@ -120,7 +120,9 @@ def member_changed(payload: MemberChanged, fact: Fact, before: ViewDraft) -> Phr
             return Phrase(f"learned that {name} left{source}")
 
 
-def _member_alive(payload: MemberChanged, old: Belief | None, source: str) -> Phrase | None:
+def _describe_member_alive(
+    payload: MemberChanged, old: Belief | None, source: str
+) -> Phrase | None:
     name = payload.claim.name
     if old is None:
         return Phrase(f"discovered {name}{source}")
@@ -141,7 +143,7 @@ def describe_missed_probe(payload: ProbeMissed, *_: object) -> Phrase:
     return Phrase(f"got no ack from {payload.target}{waited}{helpers}")
 
 
-def suspicion_raised(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phrase | None:
+def describe_suspicion(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phrase | None:
     if payload.accuser != fact.node:
         return None
     # Some external systems don't report their timeout.
@@ -150,7 +152,7 @@ def suspicion_raised(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Phra
     return Phrase(f"suspects {payload.subject}: {reason}{timeout}", "warn")
 
 
-def suspicion_confirmed(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
+def describe_confirmation(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
     if payload.accuser not in ("", fact.node):
         timeout = (
             f", timeout in {duration(payload.deadline - fact.at)}"
@@ -175,7 +177,7 @@ def describe_health_change(payload: HealthChanged, *_: object) -> Phrase | None:
     return Phrase(f"extended its probe timeouts: {_HEALTH_REASONS[payload.why]}", "warn")
 
 
-def fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
+def describe_fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
     if payload.subject == fact.node:
         return Phrase(transport_fault_text(payload), "warn")
     if (
@@ -194,7 +196,9 @@ def describe_fault_healed(payload: FaultHealed, fact: Fact, _: ViewDraft) -> Phr
     return Phrase(fault_sentence(payload), "good")
 
 
-def process_observed(payload: ProcessObserved, fact: Fact, before: ViewDraft) -> Phrase | None:
+def describe_process_state(
+    payload: ProcessObserved, fact: Fact, before: ViewDraft
+) -> Phrase | None:
     if payload.state != "gone" or before.incident_log.lives.fault_on(payload.subject) is not None:
         return None
     problem = " refuses connections" if fact.node == OBSERVER else "'s process exited"
@@ -209,7 +213,7 @@ def describe_connection_check(payload: WindowTried, *_: object) -> Phrase | None
     return Phrase(f"{payload.subject} is serving clients again", "good")
 
 
-def workload_counted(payload: WorkloadCounted, _: Fact, before: ViewDraft) -> Phrase | None:
+def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraft) -> Phrase | None:
     load = before.load
     known = (load.unreadable, load.audited) if load is not None else (-1, 0)
     if payload.unreadable < 0 or (payload.unreadable, payload.audited) == known:
@@ -280,7 +284,9 @@ def describe_hints_handed_over(payload: HintsHandedOver, *_: object) -> Phrase |
     return Phrase(f"transferred its last hints for {payload.target} to other nodes", "good")
 
 
-def operation_finished(payload: OperationFinished, fact: Fact, before: ViewDraft) -> Phrase | None:
+def describe_operation_result(
+    payload: OperationFinished, fact: Fact, before: ViewDraft
+) -> Phrase | None:
     """Describe one failed attempt. The client can still retry the operation through another node."""
     if payload.outcome in ("ok", "absent"):
         return None
@@ -317,7 +323,7 @@ def describe_corrupt_record(payload: RecordCorrupted, *_: object) -> Phrase:
     return Phrase(f"found {records} on its disk", "bad")
 
 
-def copies_dropped(payload: CopiesDropped, *_: object) -> Phrase:
+def describe_dropped_replicas(payload: CopiesDropped, *_: object) -> Phrase:
     keys = counted(payload.keys, "key")
     return Phrase(f"deleted {keys} of partition {payload.partition}, which it no longer owns")
 

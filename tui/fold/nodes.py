@@ -66,7 +66,7 @@ def reset_after_restart(node: NodeView, epoch: int) -> NodeView:
     )
 
 
-def started(node: NodeView, fact: Fact, payload: NodeStarted) -> NodeView:
+def apply_node_start(node: NodeView, fact: Fact, payload: NodeStarted) -> NodeView:
     return replace(
         node,
         profile=payload.profile,

@@ -63,7 +63,7 @@ class MemberStateCounts:
         """Members that some live observers know and others don't."""
         self._partial_dissent: tuple[frozenset[NodeId], dict[NodeId, bool]] = frozenset(), {}
         """A cache of whether nodes disagree about each member that only some nodes know, with the
-        set of `outcasts` for which the cache is valid.
+        set of `running_but_suspected` for which the cache is valid.
         """
         self._dead: dict[NodeId, set[NodeId]] = {}
         """The members that each live observer considers dead."""
@@ -98,7 +98,7 @@ class MemberStateCounts:
             self._update_member_flags(name)
 
     @property
-    def outcasts(self) -> frozenset[NodeId]:
+    def running_but_suspected(self) -> frozenset[NodeId]:
         """The running nodes that most of their peers consider suspect, dead or removed."""
         accused = self._accused & self._live.keys()
         return frozenset(accused) if len(accused) < len(self._live) else frozenset()
@@ -110,7 +110,7 @@ class MemberStateCounts:
             return True
         if not self._partial:
             return False
-        outcasts = self.outcasts
+        outcasts = self.running_but_suspected
         if self._partial_dissent[0] != outcasts:
             self._partial_dissent = outcasts, {}
         known = self._partial_dissent[1]

@@ -43,11 +43,11 @@ def apply_flow_event(
             new = replace(old, way=way) if old is not None and old.running else fresh
         case FlowStopped(flow, rows):
             new = old or FlowView(flow)
-            stages = {row.index: _stage(new, fact, row, ended=True) for row in rows}
+            stages = {row.index: _updated_stage(new, fact, row, ended=True) for row in rows}
             new = replace(new, stages=_sort_stages_by_index(new.stages | stages))
         case FlowMeasured(flow, way, _, rows):
             new = old if old is not None and old.running else FlowView(flow, way)
-            stages = {row.index: _stage(new, fact, row, ended=False) for row in rows}
+            stages = {row.index: _updated_stage(new, fact, row, ended=False) for row in rows}
             new = replace(new, way=way, stages=_sort_stages_by_index(new.stages | stages))
     flows = flows | {payload.flow: replace(new, at=max(new.at, fact.at))}
     if len(flows) > FLOWS_MAX:
@@ -60,7 +60,7 @@ def _sort_stages_by_index(stages: dict[int, FlowStage]) -> dict[int, FlowStage]:
     return {index: stages[index] for index in sorted(stages)}
 
 
-def _stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
+def _updated_stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
     previous = flow.stages.get(row.index)
     depth = StageQueueLengths(fact.at, row.queue, row.waiting)
     if previous is None or (previous.node, previous.epoch) != (fact.node, fact.epoch):
@@ -96,8 +96,8 @@ def apply_broadcast_event(
     messages that a new node receives would displace the current ones.
     """
     if isinstance(payload, TopicPublished):
-        return _with_broadcast(previous, _published(previous, fact, payload))
-    broadcast = _delivered(previous, fact, payload)
+        return _with_broadcast(previous, _published_broadcast(previous, fact, payload))
+    broadcast = _delivered_broadcast(previous, fact, payload)
     return previous if broadcast is None else _with_broadcast(previous, broadcast)
 
 
@@ -114,7 +114,7 @@ def _find_broadcast(broadcasts: Broadcasts, wanted: Broadcast) -> Broadcast | No
     return next((b for b in broadcasts.get(wanted.topic, ()) if _broadcast_key(b) == name), None)
 
 
-def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
+def _published_broadcast(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> Broadcast:
     new = Broadcast(
         topic=payload.topic,
         origin=fact.node,
@@ -130,7 +130,9 @@ def _published(broadcasts: Broadcasts, fact: Fact, payload: TopicPublished) -> B
     return new if old is None else replace(new, legs=old.legs)
 
 
-def _delivered(broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered) -> Broadcast | None:
+def _delivered_broadcast(
+    broadcasts: Broadcasts, fact: Fact, payload: TopicDelivered
+) -> Broadcast | None:
     at = fact.at - payload.took_us
     new = Broadcast(payload.topic, payload.origin, payload.epoch, payload.number, at)
     old = _find_broadcast(broadcasts, new)

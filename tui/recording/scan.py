@@ -173,7 +173,7 @@ def scan_records(records: RecordReader) -> ScanResult:
     scan = ScanResult([], [])
     sequencer = _RecordSequencer(scan)
     for offset, kind, body in _iter_valid_records(records, scan):
-        sequencer.take(offset, kind, body)
+        sequencer.add_record(offset, kind, body)
     return scan
 
 
@@ -218,7 +218,7 @@ class _RecordSequencer:
         self._last_time = 0
         self._seen_marks: set[tuple[int, str]] = set()
 
-    def take(self, offset: int, kind: str, body: Body | None) -> None:
+    def add_record(self, offset: int, kind: str, body: Body | None) -> None:
         scan = self._scan
         match body:
             case FactChunk():

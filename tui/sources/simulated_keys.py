@@ -10,7 +10,7 @@ from cluster.api.routes_kv import describe_replica
 from cluster.messages import ReadResponse, Refusal, WriteResponse
 from cluster.sim.interactive.manual_requests import RequestResult
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions, live_siblings
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
@@ -44,7 +44,7 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
 
 
 def _sibling_value_texts(versions: Versions) -> tuple[str, ...]:
-    if (value := typed(versions)) is not None:
+    if (value := type_and_value(versions)) is not None:
         return (format_stored_value(json.dumps(value[1], ensure_ascii=False).encode()),)
     return tuple(format_stored_value(sibling.value or b"") for sibling in live_siblings(versions))
 

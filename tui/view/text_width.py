@@ -87,7 +87,7 @@ def center(text: str, width: int) -> str:
     return text.center(width + len(text) - text_width(text))
 
 
-def without_halves(cells: list[str]) -> list[str]:
+def blank_split_wide_cells(cells: list[str]) -> list[str]:
     """Replace each cut-off wide character with a space, and return the cells. A wide character
     takes two terminal cells, and is cut off if one of them is missing.
     """

@@ -121,7 +121,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     is_routine_report = (
         isinstance(payload, PulseReported)
         and fact.at < log.looked + REEVALUATE_INTERVAL_US
-        and not _has_changes(log.lives.node(fact.node), cluster.node(fact.node))
+        and not _node_state_changed(log.lives.node(fact.node), cluster.node(fact.node))
     )
     scope, changed = scope_of(log.lives, cluster, fact), log.restless
     due = [i for i in open_ if i.subject in changed or scope.includes(i)]
@@ -134,7 +134,9 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     names = {incident.subject for incident in due}
     updated = tuple(
         i
-        if i.ended or i.subject not in names or (is_routine_report and not _needs_every_report(i))
+        if i.ended
+        or i.subject not in names
+        or (is_routine_report and not _depends_on_every_report(i))
         else advance_stages(i, cluster, fact)
         for i in incidents
     )
@@ -167,7 +169,7 @@ _OPENING: Final = frozenset((
 """Payload types that can open or reopen an incident."""
 
 
-def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
+def _node_state_changed(before: ObservedNode, after: ObservedNode) -> bool:
     """Return whether a node's state changed in a way that can affect an incident. For example, the
     node's hints or its view of the membership may have changed.
     """
@@ -181,7 +183,7 @@ def _has_changes(before: ObservedNode, after: ObservedNode) -> bool:
     )
 
 
-def _needs_every_report(incident: Incident) -> bool:
+def _depends_on_every_report(incident: Incident) -> bool:
     """Return whether the incident must be updated every time that a node sends its periodic status
     report. This is necessary while one of the incident's stages is waiting for new reports.
     """
@@ -203,13 +205,15 @@ def _open_new_incidents(
         case ProcessObserved(state="gone" | "paused"):
             return _open_for_fault(incidents, cluster, fact, payload.subject, "")
         case SuspicionRaised():
-            return _open_for_accusation(incidents, cluster, fact, payload.subject)
+            return _open_for_failure_report(incidents, cluster, fact, payload.subject)
         case MemberChanged(claim=claim) if claim.name != fact.node and payload.via != "boot":
-            return _open_for_accusation(incidents, cluster, fact, claim.name)
+            return _open_for_failure_report(incidents, cluster, fact, claim.name)
         case SnapshotTaken():
             for member in payload.members:
                 if member.claim.state in (MemberState.SUSPECT, MemberState.DEAD):
-                    incidents = _open_for_accusation(incidents, cluster, fact, member.claim.name)
+                    incidents = _open_for_failure_report(
+                        incidents, cluster, fact, member.claim.name
+                    )
             return incidents
         case _:
             return incidents
@@ -259,7 +263,7 @@ def _open_for_fault(
     )
 
 
-def _open_for_accusation(
+def _open_for_failure_report(
     incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, subject: NodeId
 ) -> tuple[Incident, ...]:
     opinion = cluster.node(fact.node).opinions.get(subject)
@@ -267,21 +271,21 @@ def _open_for_accusation(
         opinion is None
         or opinion.state not in (MemberState.SUSPECT, MemberState.DEAD)
         or opinion.epoch < cluster.node(subject).epoch
-        or not cluster.live(fact.node)
+        or not cluster.is_live(fact.node)
     ):
         return incidents
     views = cluster.observers(subject)
     existing = next((i for i in incidents if i.subject == subject and not i.ended), None)
-    has_returned = existing is not None and _return_time(existing)
+    has_returned = existing is not None and _member_returned_at(existing)
     if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
         return incidents
     cause = cluster.fault_on(subject)
     began = cluster.last_heard_at(subject, fact.node, opinion.since)
     if cause is not None and cause.at <= opinion.since:
         began = cause.at
-    began = min([began, *[o.suspected_at or o.since for o in views.values() if o.accuses]])
+    began = min([began, *[o.suspected_at or o.since for o in views.values() if o.reports_failure]])
     if existing is not None:
-        began = max(began, _return_time(existing))
+        began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
     certain = fault in INJECTED
     return _add_incident(
@@ -289,7 +293,7 @@ def _open_for_accusation(
     )
 
 
-def _return_time(incident: Incident) -> int:
+def _member_returned_at(incident: Incident) -> int:
     """Return the time at which all nodes saw the failed member as alive again.
 
     If some nodes haven't seen it yet, return the time at which the member came back. Return 0 if
@@ -309,9 +313,9 @@ def _fails_again(
     """
     return (
         opinion.state is MemberState.DEAD
-        and opinion.since > _return_time(incident)
+        and opinion.since > _member_returned_at(incident)
         and not isinstance(fact.payload, SnapshotTaken)
-        and (incident.returned or all(other.accuses for other in opinions.values()))
+        and (incident.returned or all(other.reports_failure for other in opinions.values()))
     )
 
 

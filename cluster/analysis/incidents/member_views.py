@@ -93,7 +93,7 @@ class Opinion(NamedTuple):
     """Time at which a dead member was first suspected, or 0 if it was never suspected."""
 
     @property
-    def accuses(self) -> bool:
+    def reports_failure(self) -> bool:
         """Whether this opinion marks the member as suspect, dead or removed. A graceful leave
         doesn't count.
         """
@@ -175,7 +175,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
         """Return the state of the named node, or a default state if the node is unknown."""
         return self.nodes.get(name) or _UNKNOWN
 
-    def live(self, name: NodeId) -> bool:
+    def is_live(self, name: NodeId) -> bool:
         return name in self.live_nodes
 
     @cached_property
@@ -462,7 +462,7 @@ def count_led_partitions(table: RingTable) -> Counter[NodeId]:
     return Counter(table.members[owners[0]] for owners in table.owners if owners)
 
 
-def find_successors(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
+def find_replacement_masters(before: RingTable | None, after: RingTable) -> dict[NodeId, NodeId]:
     """Return a mapping from each former master to the member that replaced it.
 
     A former master leads partitions in the table `before`, but not in `after`. Its replacement is
@@ -486,7 +486,7 @@ def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode
     )
     if not ring.led:
         return node
-    successors = {**node.successors, **find_successors(node.table, ring)}
+    successors = {**node.successors, **find_replacement_masters(node.table, ring)}
     return replace(
         node, table=ring, led_partitions=count_led_partitions(ring), successors=successors
     )
@@ -514,7 +514,7 @@ def _apply_opinion(
     old = node.opinions.get(name)
     if old is not None and old[:2] == new[:2]:
         new = new._replace(since=old.since, due=new.due or old.due, suspected_at=old.suspected_at)
-    elif old is not None and old.accuses and new.accuses and old.epoch == new.epoch:
+    elif old is not None and old.reports_failure and new.reports_failure and old.epoch == new.epoch:
         new = new._replace(suspected_at=old.suspected_at or old.since)
     return replace(node, opinions={**node.opinions, name: new})
 

@@ -37,10 +37,12 @@ def with_milestones(incident: Incident, cluster: ObservedCluster, fact: Fact) ->
             return _record_earliest(incident, "fallback write", fact.at, fact.id, fact.causes)
         case SuspicionConfirmed() if payload.subject == incident.subject:
             incident = _record_earliest(incident, "confirmed", fact.at, fact.id, fact.causes)
-            return _raise_count(incident, "confirmed", payload.confirmations)
+            return _raise_milestone_count(incident, "confirmed", payload.confirmations)
         case ProbeMissed() if payload.target == incident.subject:
             known = incident.milestone("missed probe").count
-            return _raise_count(_record_missed_probes(incident, cluster), "missed probe", known + 1)
+            return _raise_milestone_count(
+                _record_missed_probes(incident, cluster), "missed probe", known + 1
+            )
         case _:
             if incident.milestone("missed probe").at:
                 return incident
@@ -63,7 +65,7 @@ def _record_missed_probes(incident: Incident, cluster: ObservedCluster) -> Incid
     for miss in cluster.missed_probes(incident.subject):
         if miss.at >= incident.began:
             incident = _record_earliest(incident, "missed probe", miss.at, miss.id)
-            incident = _raise_count(incident, "missed probe", 1)
+            incident = _raise_milestone_count(incident, "missed probe", 1)
     return incident
 
 
@@ -93,15 +95,21 @@ def _record_earliest(
     if old.at and old.at <= at:
         return incident
     witness = NodeId(cause.node)
-    return _put(incident, replace(old, at=at, witness=witness, causes=(cause, *further_causes[:1])))
+    return _with_milestone(
+        incident, replace(old, at=at, witness=witness, causes=(cause, *further_causes[:1]))
+    )
 
 
-def _raise_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
+def _raise_milestone_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
     old = incident.milestone(name)
-    return _put(incident, replace(old, count=count)) if old.at and count > old.count else incident
+    return (
+        _with_milestone(incident, replace(old, count=count))
+        if old.at and count > old.count
+        else incident
+    )
 
 
-def _put(incident: Incident, new: Milestone) -> Incident:
+def _with_milestone(incident: Incident, new: Milestone) -> Incident:
     changed = tuple(
         new if milestone.name == new.name else milestone for milestone in incident.milestones
     )

@@ -260,7 +260,7 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
         if o.state is MemberState.ALIVE and o.epoch >= required_epoch
     }
     missing = [n for n in update.views if n not in alive_opinions]
-    if not cluster.live(update.subject):
+    if not cluster.is_live(update.subject):
         update.wait("back", f"{update.subject} to report", code="reports")
     elif missing:
         update.wait(
@@ -418,7 +418,7 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
     fresh = all(
         cluster.node(n).reported_at > update["back"].ended
         for n in (*update.views, subject)
-        if cluster.live(n)
+        if cluster.is_live(n)
     )
     if remaining:
         update.wait(
@@ -456,7 +456,7 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
         for comparison in cluster.node(name).trees
         if comparison.shared
         and subject in (name, comparison.peer)
-        and cluster.live(comparison.peer)
+        and cluster.is_live(comparison.peer)
     ]
     if not pairs:
         if stale:

@@ -59,7 +59,7 @@ class IncidentUpdate:
         """
         if not self.stages[name].began and not self.stages[name].skipped:
             causes = causes or self._causing_fact_ids(witness)
-            self._put(replace(self.stages[name], began=at, witness=witness, causes=causes))
+            self._store_stage(replace(self.stages[name], began=at, witness=witness, causes=causes))
 
     def end(
         self, name: StageName, at: int, witness: NodeId = NOBODY, *, overtaken: bool = False
@@ -67,7 +67,7 @@ class IncidentUpdate:
         stage = self.stages[name]
         if not stage.open:
             return
-        self._put(
+        self._store_stage(
             replace(
                 stage,
                 ended=max(at, stage.began),
@@ -83,7 +83,7 @@ class IncidentUpdate:
 
     def restart(self, name: StageName) -> None:
         """Reset a stage to its initial state, discarding its progress."""
-        self._put(IncidentStage(name))
+        self._store_stage(IncidentStage(name))
 
     def move_transition_earlier(
         self, previous_stage: StageName, name: StageName, at: int, observer: NodeId
@@ -96,14 +96,16 @@ class IncidentUpdate:
         old, stage = self.stages[previous_stage], self.stages[name]
         if stage.open and old.began <= at < stage.began:
             causes = self._causing_fact_ids(observer)
-            self._put(replace(old, ended=at, witness=observer, causes=causes or old.causes))
-            self._put(replace(stage, began=at, witness=observer, causes=causes or stage.causes))
+            self._store_stage(replace(old, ended=at, witness=observer, causes=causes or old.causes))
+            self._store_stage(
+                replace(stage, began=at, witness=observer, causes=causes or stage.causes)
+            )
 
     def skip(self, *names: StageName) -> None:
         """Mark the named stages as skipped, except those that have already begun."""
         for name in names:
             if not self.stages[name].began:
-                self._put(
+                self._store_stage(
                     replace(
                         self.stages[name], skipped=True, waiting_on="", wait_code="", wait_nodes=()
                     )
@@ -127,11 +129,11 @@ class IncidentUpdate:
             stage, waiting_on=waiting_on, due=due, wait_code=code, wait_nodes=wait_nodes
         )
         if waiting != stage:
-            self._put(waiting)
+            self._store_stage(waiting)
 
     def count(self, name: StageName, number: int) -> None:
         if self.stages[name].count != number:
-            self._put(replace(self.stages[name], count=number))
+            self._store_stage(replace(self.stages[name], count=number))
 
     def record_declared_dead_times(self, opinions: Mapping[NodeId, Opinion]) -> None:
         """Record the time at which each node declared the failed member dead. The times must be
@@ -168,7 +170,7 @@ class IncidentUpdate:
             declarations=self.declarations,
         )
 
-    def _put(self, stage: IncidentStage) -> None:
+    def _store_stage(self, stage: IncidentStage) -> None:
         self.stages[stage.name] = stage
 
     def _causing_fact_ids(self, observer: NodeId) -> tuple[FactId, ...]:

@@ -45,7 +45,7 @@ class Anomaly(Struct, frozen=True):
         return max(op.ended for op in self.operations)
 
 
-def impossible_read(key_history: KeyHistory) -> Anomaly | None:
+def find_impossible_read(key_history: KeyHistory) -> Anomaly | None:
     """Look for a read whose result is impossible for a register, and return the first such read as
     an anomaly. A result is impossible if it has several values, or a value that no write could have
     produced. Return None if there is no such read.
@@ -72,7 +72,7 @@ def impossible_read(key_history: KeyHistory) -> Anomaly | None:
     return min(anomalies, key=lambda anomaly: anomaly.ended_at) if anomalies else None
 
 
-def name_anomaly(
+def classify_anomaly(
     counterexample: Sequence[ClientOperation], history: Sequence[ClientOperation]
 ) -> Anomaly:
     """Classify and describe a violation of linearizability, such as a stale read. `counterexample` contains
@@ -113,7 +113,7 @@ def _describe_missed_write(
     observed_writes = [
         op
         for op in counterexample
-        if op.kind == "write" and op.possible and op.value in read.read_values[:1]
+        if op.kind == "write" and op.may_have_applied and op.value in read.read_values[:1]
     ]
     operations = sort_by_start(read, missed, *observed_writes)
     key, result = _format_value(read.key), _format_read(read)

@@ -14,12 +14,20 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from cluster.analysis.history import HISTORY_CHECK, ClientOperation, group_by_key
-from cluster.analysis.linearizability.anomalies import Anomaly, impossible_read, name_anomaly
+from cluster.analysis.linearizability.anomalies import (
+    Anomaly,
+    classify_anomaly,
+    find_impossible_read,
+)
 from cluster.analysis.linearizability.counterexamples import (
     find_contradiction,
     shrink_counterexample,
 )
-from cluster.analysis.linearizability.search import OrderAnswer, find_order, steps_of
+from cluster.analysis.linearizability.search import (
+    OrderAnswer,
+    find_linearization,
+    to_register_steps,
+)
 from cluster.analysis.losses import KeyHistory
 
 
@@ -87,8 +95,8 @@ def check_key_linearizable(
     complete: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> KeyVerdict:
-    relevant = [d for d in operations if (d.possible if d.changes else d.outcome == "ok")]
-    anomaly = impossible_read(KeyHistory(operations, siblings=False, complete=complete))
+    relevant = [d for d in operations if (d.may_have_applied if d.changes else d.outcome == "ok")]
+    anomaly = find_impossible_read(KeyHistory(operations, siblings=False, complete=complete))
     if anomaly is not None:
         return KeyVerdict(key, "no", len(relevant), 0, anomaly)
     written = {op.value for op in relevant if op.kind == "write"}
@@ -96,11 +104,11 @@ def check_key_linearizable(
         return KeyVerdict(key, "undecided", len(relevant))
     core = find_contradiction(relevant)
     if core:
-        return KeyVerdict(key, "no", len(relevant), 0, name_anomaly(core, relevant))
-    result = find_order(steps_of(relevant), states_max)
+        return KeyVerdict(key, "no", len(relevant), 0, classify_anomaly(core, relevant))
+    result = find_linearization(to_register_steps(relevant), states_max)
     if result.answer == "no":
         core = shrink_counterexample(relevant, states_max, HISTORY_CHECK.shrink_searches_max)
-        return KeyVerdict(key, "no", len(relevant), result.states, name_anomaly(core, relevant))
+        return KeyVerdict(key, "no", len(relevant), result.states, classify_anomaly(core, relevant))
     return KeyVerdict(key, result.answer, len(relevant), result.states)
 
 

@@ -21,7 +21,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.history import NEVER, ClientOperation, sort_by_start
-from cluster.analysis.linearizability.search import find_order, steps_of
+from cluster.analysis.linearizability.search import find_linearization, to_register_steps
 
 
 class ValueCluster(Struct, frozen=True):
@@ -42,7 +42,7 @@ class ValueCluster(Struct, frozen=True):
         after = [op for op in self.operations if op.invoked > other.earliest_end]
         witnesses = [op for op in self.operations if op.changes]
         if self.earliest_end >= 0:
-            witnesses.append(min(self.operations, key=lambda op: op.applied_by))
+            witnesses.append(min(self.operations, key=lambda op: op.applied_no_later_than))
         witnesses.append(min(after, key=lambda op: op.ended or NEVER))
         return witnesses
 
@@ -94,7 +94,7 @@ def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueClus
     return [
         ValueCluster(
             tuple(group),
-            -1 if value is None else min(op.applied_by for op in group),
+            -1 if value is None else min(op.applied_no_later_than for op in group),
             max(op.invoked for op in group),
         )
         for value, group in groups.items()
@@ -115,7 +115,7 @@ def shrink_counterexample(
     def is_counterexample(subset: Sequence[ClientOperation]) -> bool:
         nonlocal tries
         tries += 1
-        return find_order(steps_of(subset), states_max).answer == "no"
+        return find_linearization(to_register_steps(subset), states_max).answer == "no"
 
     kept = _shortest_failing_prefix(
         sorted(operations, key=lambda op: op.ended or NEVER), is_counterexample
@@ -186,7 +186,7 @@ def _remove_operations(
     if not deletes:
         return remaining
     certain_writes = sorted(
-        (d.ended, d.invoked) for d in remaining if d.changes and d.applied_by < NEVER
+        (d.ended, d.invoked) for d in remaining if d.changes and d.applied_no_later_than < NEVER
     )
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 
@@ -197,6 +197,6 @@ def _remove_operations(
         between them.
         """
         between = began[bisect_left(certain_writes, (read.invoked, -1))]
-        return any(d.invoked <= read.ended and d.applied_by >= between for d in deletes)
+        return any(d.invoked <= read.ended and d.applied_no_later_than >= between for d in deletes)
 
     return [d for d in remaining if d.kind != "read" or d.read_values or not delete_may_explain(d)]

@@ -1,6 +1,6 @@
 """The search for a linearization of the operations on one register.
 
-`find_order` implements the search of Wing and Gong ("Testing and Verifying Concurrent Objects",
+`find_linearization` implements the search of Wing and Gong ("Testing and Verifying Concurrent Objects",
 1993) with the memoization of Lowe ("Testing for linearizability", 2017). An operation can be placed
 next if no unplaced operation ended before it began. A search state consists of the placed
 operations and the register's value, and each state is visited at most once. These properties of
@@ -29,7 +29,7 @@ from cluster.analysis.history import NEVER, ClientOperation
 OrderAnswer = Literal["yes", "no", "undecided"]
 ABSENT: Final = ""
 """The value of a register that was never written or was deleted. It can't equal a real value,
-because `steps_of` prefixes real values with "=".
+because `to_register_steps` prefixes real values with "=".
 """
 _UNNEEDED: Final = "?"
 """Placeholder for any value that no remaining read needs, so that equivalent search states compare
@@ -56,7 +56,7 @@ class SearchResult(Struct, frozen=True):
     """Number of search states that were visited."""
 
 
-def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
+def to_register_steps(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
     """Convert the operations on one register to the input of the linearizability check.
 
     Failed writes and reads that have no result are omitted. Each read must have returned at most
@@ -68,7 +68,7 @@ def steps_of(operations: Sequence[ClientOperation]) -> list[OrderedStep]:
             if op.outcome == "ok":
                 value = _tag_as_present(op.read_values[0]) if op.read_values else ABSENT
                 steps.append(OrderedStep(value, True, op.invoked, op.ended))
-        elif op.possible:
+        elif op.may_have_applied:
             value = _tag_as_present(op.value) if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
             steps.append(OrderedStep(value, False, op.invoked, ended))
@@ -81,7 +81,7 @@ def _tag_as_present(value: str) -> str:
     return "=" + value
 
 
-def find_order(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
+def find_linearization(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
     """Search for a linearization of the steps. The result is "undecided" if the search would visit
     more than `states_max` states.
     """

@@ -7,7 +7,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.analysis.history import ClientOperation, OperationKind, OperationOutcome, text_of
+from cluster.analysis.history import ClientOperation, OperationKind, OperationOutcome, decode_value
 from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, dual_master_us
 from cluster.config import ArchitectureConfig
 from cluster.facts import Fact
@@ -15,7 +15,7 @@ from cluster.lab.quiz_load import LoadHistory
 from cluster.sim.clients.keys import live_values
 from cluster.store.ring import fixed_master
 from cluster.values.members import NOBODY, NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions
 
 
@@ -45,7 +45,7 @@ def ended(
 ) -> None:
     operation = self.operations[number]
     operation.retried = again
-    self.end(operation, outcome, at, tuple(map(text_of, told)))
+    self.end(operation, outcome, at, tuple(map(decode_value, told)))
 
 
 def waiting_to_write(self: LoadHistory) -> int | None:
@@ -63,11 +63,11 @@ def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperat
 
 
 def final_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, tuple[str, ...]]:
-    return {text_of(key): live_values(versions) for key, versions in read}
+    return {decode_value(key): live_values(versions) for key, versions in read}
 
 
 def totals_of(read: Iterable[tuple[bytes, Versions]]) -> dict[str, int]:
-    values = {text_of(key): typed(versions) for key, versions in read}
+    values = {decode_value(key): type_and_value(versions) for key, versions in read}
     return {key: found[1] for key, found in values.items() if found and isinstance(found[1], int)}
 
 

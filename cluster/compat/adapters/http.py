@@ -39,7 +39,7 @@ def fault(backend: ServedNode, body: bytes) -> HttpResponse:
     """Inject a fault synchronously. This works because the asynchronous handler never suspends."""
     request = HttpRequest("POST", "/fault", "", {}, body)
     try:
-        routes_admin.fault(ApiContext(backend), "", request).send(None)
+        routes_admin.post_fault(ApiContext(backend), "", request).send(None)
     except StopIteration as finished:
         return finished.value
     raise RuntimeError("the fault handler was suspended")

@@ -10,7 +10,7 @@ from cluster.inputs import Received, Requested
 from cluster.membership.identity import ClusterIdentity
 from cluster.messages import Refusal, RoomAsk
 from cluster.outbox import Outbox
-from cluster.values.rooms import fence_text
+from cluster.values.rooms import format_fence_error
 
 
 def node_options(current: type) -> Any:
@@ -47,7 +47,7 @@ def count_valid_votes(self: Any) -> int:
 def fence_message(self: Any, partition: int, key: bytes, versions: Any) -> str:
     """Return the error message for a write that a newer fencing token blocks, or an empty string."""
     token = self.find_fence(partition, key, versions)
-    return fence_text(token, self._out.name) if token.number else ""
+    return format_fence_error(token, self._out.name) if token.number else ""
 
 
 def send_on(self: Any, letter: Any, to: Any, by: Any) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from cluster.analysis.history import OperationLog, text_of
+from cluster.analysis.history import OperationLog, decode_value
 from cluster.compat.aliases import deprecated
 from cluster.sim.clients.keys import UPDATES, KeyLog, KeyOperation, live_values
 from cluster.sim.clients.rooms import RoomOperation
@@ -131,7 +131,7 @@ class _OpView(_View, Op):
         _forward, ("client", "amount", "context", "proof", "node")
     )
     kind = _forward("kind", lambda new: _OLD_KINDS.get(new, new), lambda old: _KINDS.get(old, old))
-    key = _forward("key", str.encode, text_of)
+    key = _forward("key", str.encode, decode_value)
     _acks: int | None = None
 
     @property
@@ -141,7 +141,7 @@ class _OpView(_View, Op):
 
     @value.setter
     def value(self, value: bytes) -> None:
-        self.record.value = text_of(value)
+        self.record.value = decode_value(value)
 
     @property
     def saw(self) -> int:
@@ -258,7 +258,12 @@ def begin_op(
     value: bytes = b"",
 ) -> Op:
     record = self.begin_operation(
-        client, _KINDS.get(kind, kind), text_of(key), at, amount=amount, value=text_of(value)
+        client,
+        _KINDS.get(kind, kind),
+        decode_value(key),
+        at,
+        amount=amount,
+        value=decode_value(value),
     )
     [op] = views(self, [record])
     op.context, op.saw = context or {}, saw
@@ -266,9 +271,9 @@ def begin_op(
 
 
 def seen_by(self: KeyLog, key: bytes, versions: Versions) -> int:
-    values = [text_of(each.value) for each in versions.siblings if each.value is not None]
-    numbers = self.seen(text_of(key), values, deleted=len(values) < len(versions.siblings))
-    return _as_bits(self, text_of(key), numbers)
+    values = [decode_value(each.value) for each in versions.siblings if each.value is not None]
+    numbers = self.seen(decode_value(key), values, deleted=len(values) < len(versions.siblings))
+    return _as_bits(self, decode_value(key), numbers)
 
 
 class _Changes(dict[str, list[KeyOperation]]):
@@ -278,7 +283,7 @@ class _Changes(dict[str, list[KeyOperation]]):
 
     def __call__(self, key: bytes) -> list[Op]:
         deprecated("History.changes() is now KeyLog.updates()")
-        records = self.get(text_of(key), [])
+        records = self.get(decode_value(key), [])
         return views(self.log, records) if records and records[0].kind in UPDATES else []
 
 

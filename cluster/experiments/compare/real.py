@@ -30,7 +30,7 @@ from cluster.experiments.compare.schedules import (
     FOUNDERS,
     ScheduledClients,
     SchedulePlan,
-    plan,
+    plan_fault_schedule,
     planned_requests,
     retarget_plan_to_master,
 )
@@ -234,7 +234,9 @@ class RealProcessComparison:
 
     def __init__(self, order: ComparisonJob, schedule_plan: SchedulePlan | None = None) -> None:
         self._order = order
-        self._plan = schedule_plan or plan(order.schedule, order.seed, order.lasting_us)
+        self._plan = schedule_plan or plan_fault_schedule(
+            order.schedule, order.seed, order.lasting_us
+        )
         self._subscriptions = FactSubscriptions()
         self._lab_facts = LabFactEmitter(self._subscriptions.apply_fact)
         options = LabOptions(nodes=len(FOUNDERS), seed=order.seed, architecture=order.architecture)
@@ -332,10 +334,10 @@ class RealProcessComparison:
         await self._sleep_until(start_us + episode.at)
         await self._inject_fault(episode)
         since = self._nodes.now - start_us
-        if episode.ends >= self._plan.lasting_us:
+        if episode.ends_at_us >= self._plan.lasting_us:
             self._episode_spans.append((since, self._plan.lasting_us))
             return
-        await self._sleep_until(start_us + episode.ends)
+        await self._sleep_until(start_us + episode.ends_at_us)
         self._episode_spans.append((since, self._nodes.now - start_us))
         await self._undo_fault(episode)
 
@@ -433,7 +435,7 @@ async def compare_on_real_processes(
     Progress is reported in seconds. Raises LabError if a process cannot be started or a fault
     cannot be injected.
     """
-    plans = [plan(schedule, seed, duration_us) for schedule in schedules]
+    plans = [plan_fault_schedule(schedule, seed, duration_us) for schedule in schedules]
     total = sum(schedule_plan.lasting_us for schedule_plan in plans) * len(architectures) // SECOND
     completed_s = 0
     for schedule_plan in plans:

@@ -76,7 +76,7 @@ class SchedulePlan(Struct, frozen=True):
     """A node that has no faults and is on the majority side of any network partition."""
 
 
-def plan(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
+def plan_fault_schedule(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
     """Generate the faults for the named schedule and the random seed. If `duration_us` is 0, the run
     has the default duration.
 
@@ -90,8 +90,8 @@ def plan(name: ScheduleName, seed: int, duration_us: int = 0) -> SchedulePlan:
     rng = RandomStreams(seed).stream(f"schedule/{name}")
     begins = BEFORE_US + rng.randrange(500 * MS)
     ends = duration_us - AFTER_US
-    episodes = _episodes(name, rng, begins, ends)
-    last = max(min(e.ends, duration_us) for e in episodes)
+    episodes = _generate_episodes(name, rng, begins, ends)
+    last = max(min(e.ends_at_us, duration_us) for e in episodes)
     return SchedulePlan(
         name=name,
         seed=seed,
@@ -123,7 +123,9 @@ def retarget_plan_to_master(plan: SchedulePlan, master: NodeId) -> SchedulePlan:
     return replace(plan, episodes=episodes, marks=marks, witness=swap(plan.witness))
 
 
-def _episodes(name: ScheduleName, rng: Random, start_us: int, end_us: int) -> tuple[Episode, ...]:
+def _generate_episodes(
+    name: ScheduleName, rng: Random, start_us: int, end_us: int
+) -> tuple[Episode, ...]:
     def single_episode(
         kind: LastingFault, subject: str, duration_us: int, *peers: str
     ) -> tuple[Episode, ...]:
@@ -180,8 +182,8 @@ def _schedule_events(episodes: tuple[Episode, ...], duration_us: int) -> tuple[S
     for episode in episodes:
         start_label, end_label = _episode_labels(episode)
         marks.append(ScheduleEvent(episode.at, start_label, harm=True))
-        if episode.ends < duration_us:
-            marks.append(ScheduleEvent(episode.ends, end_label, harm=False))
+        if episode.ends_at_us < duration_us:
+            marks.append(ScheduleEvent(episode.ends_at_us, end_label, harm=False))
     return tuple(sorted(marks, key=lambda mark: mark.at_us))
 
 

@@ -40,7 +40,7 @@ from cluster.experiments.compare.schedules import (
     ScheduledClients,
     SchedulePlan,
     WorkloadConfig,
-    plan,
+    plan_fault_schedule,
     planned_requests,
     retarget_plan_to_master,
 )
@@ -174,8 +174,8 @@ class ComparedCluster:
         cluster = self.cluster
         return (
             cluster.settled()
-            and cluster.one_master()
-            and not any(node.hints.depths() for node in cluster.running())
+            and cluster.has_one_master()
+            and not any(node.hints.counts_by_target() for node in cluster.running())
         )
 
     def settle(self, keys: list[str]) -> int | None:
@@ -248,15 +248,15 @@ class ComparedRun(Struct, frozen=True):
 
 def simulate_and_evaluate(order: ComparisonJob) -> ArchitectureResult:
     """Run one simulation and return its evaluated result."""
-    return evaluate_run(order.architecture, run(order))
+    return evaluate_run(order.architecture, run_simulation(order))
 
 
-def run(order: ComparisonJob) -> ComparedRun:
+def run_simulation(order: ComparisonJob) -> ComparedRun:
     """Run one simulation and return its observations. Raises NotFormedError if the cluster doesn't
     form.
     """
     compared = ComparedCluster(
-        order.architecture, plan(order.schedule, order.seed, order.lasting_us)
+        order.architecture, plan_fault_schedule(order.schedule, order.seed, order.lasting_us)
     )
     world = compared.world
     masters = create_master_history(compared.architecture)
@@ -269,7 +269,7 @@ def run(order: ComparisonJob) -> ComparedRun:
     keys = sorted({planned.key for planned in requests})
     clients = ScheduledClients(world, compared.faults.expected, requests, order.load)
     moves = ReplicaMoveCounter(
-        schedule_plan.witness, compared.cluster.node(schedule_plan.witness).placement.table()
+        schedule_plan.witness, compared.cluster.node(schedule_plan.witness).placement.ring_table()
     )
     world.watchers.append(moves.apply_fact)
     began = world.now
@@ -449,7 +449,7 @@ def build_comparison(
     """Build a `Comparison` from the results of several architectures under the same faults and
     random seed. The comparison includes a description of the fault schedule.
     """
-    schedule_plan = plan(schedule, seed, duration_us)
+    schedule_plan = plan_fault_schedule(schedule, seed, duration_us)
     requests = planned_requests(
         RandomStreams(seed).stream("wishes"), load, schedule_plan.lasting_us
     )

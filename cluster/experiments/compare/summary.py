@@ -73,7 +73,7 @@ def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> st
     """
     started_at, ended = plan.fault_period_us
     span = format_duration(ended - started_at)
-    share = result.during.share
+    share = result.during.success_rate
     if share is None:
         return "received no requests"
     if result.during.ok == 0:

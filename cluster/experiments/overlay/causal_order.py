@@ -56,7 +56,7 @@ class CausalDeliveryBuffer:
         """Total number of broadcasts that had to wait for a dependency."""
 
     @property
-    def waiting(self) -> int:
+    def waiting_count(self) -> int:
         """Number of broadcasts that are currently waiting for a dependency."""
         return len(self._waiting)
 
@@ -103,7 +103,7 @@ class CausalDeliveryBuffer:
             for dependency in needed:
                 self._dependents.setdefault(dependency, []).append(dot)
             return []
-        return self._release(broadcast)
+        return self._deliver_ready_broadcasts(broadcast)
 
     def _dependencies(self, broadcast: BroadcastMessage) -> dict[Dot, None]:
         """Return the broadcasts that must be delivered before this one. These are the dependencies
@@ -118,7 +118,7 @@ class CausalDeliveryBuffer:
     def _is_delivered(self, dot: Dot) -> bool:
         return self._delivered.get(dot.author, 0) >= dot.number
 
-    def _release(self, broadcast: BroadcastMessage) -> list[BroadcastMessage]:
+    def _deliver_ready_broadcasts(self, broadcast: BroadcastMessage) -> list[BroadcastMessage]:
         deliverable = [broadcast]
         # The list grows during the loop, because each delivery can unblock others.
         for ready in deliverable:

@@ -69,7 +69,7 @@ class CausalOrderExperiment:
         names = list(world.peers)
         for _ in range(QUESTIONS):
             asker, *answerers = rng.sample(names, 1 + ANSWERS)
-            dot = self._write(asker, b"?")
+            dot = self._publish_broadcast(asker, b"?")
             self._answerers[dot] = tuple(answerers)
             count.questions += 1
             world.run(EVERY_US)
@@ -80,11 +80,11 @@ class CausalOrderExperiment:
         count.refused = sum(order.refused for order in self._causal_buffers.values())
         return count
 
-    def _write(self, author: PeerId, body: bytes) -> Dot:
+    def _publish_broadcast(self, author: PeerId, body: bytes) -> Dot:
         broadcast = self._causal_buffers[author].write(self._world.peers[author].next_dot(), body)
         assert broadcast is not None, "a broadcast exceeded the limit on dependencies"
         self._read[author].add(broadcast.dot)
-        return self._world.push(author, broadcast)
+        return self._world.send_along_tree(author, broadcast)
 
     def _on_delivery(
         self, _now: int, peer: PeerId, effect: DeliverBroadcast | DuplicateBroadcast
@@ -93,7 +93,7 @@ class CausalOrderExperiment:
             return
         order, broadcast = self._causal_buffers[peer], effect.broadcast
         deliverable = order.receive(broadcast)
-        self._counts.waiting_most = max(self._counts.waiting_most, order.waiting)
+        self._counts.waiting_most = max(self._counts.waiting_most, order.waiting_count)
         if not self._ordered:
             self._on_read(peer, broadcast.dot)
         elif isinstance(deliverable, list):
@@ -108,5 +108,5 @@ class CausalOrderExperiment:
             self._counts.read += 1
             self._counts.too_early += question not in read
         if peer in self._answerers.get(dot, ()):
-            self._answers[self._write(peer, b"!")] = dot
+            self._answers[self._publish_broadcast(peer, b"!")] = dot
             self._counts.answers += 1

@@ -130,9 +130,11 @@ class OverlaySimulation:
 
     def publish(self, author: PeerId, body: bytes = b"") -> Dot:
         """Create a broadcast from `author`, send it along the tree, and return its identifier."""
-        return self.push(author, BroadcastMessage(self.peers[author].next_dot(), (), body))
+        return self.send_along_tree(
+            author, BroadcastMessage(self.peers[author].next_dot(), (), body)
+        )
 
-    def push(self, author: PeerId, broadcast: BroadcastMessage) -> Dot:
+    def send_along_tree(self, author: PeerId, broadcast: BroadcastMessage) -> Dot:
         """Send an existing broadcast from `author` along the tree, and return its identifier."""
         self._apply_effects(author, self.peers[author].publish(broadcast, self.now))
         return broadcast.dot

@@ -181,7 +181,7 @@ def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
     )
     survivors = result.after_repair.live_peers
     missed = sum(
-        trace.live_peers - trace.reached_by(trace.duration_us) for trace in result.repaired
+        trace.live_peers - trace.count_reached_by(trace.duration_us) for trace in result.repaired
     )
     arrival, cause = result.by_arrival, result.by_cause
     return PairOutcome(
@@ -283,14 +283,14 @@ def _overlay_metrics(result: OverlayRun, tree_duplicates: float) -> tuple[Figure
             "replies",
             code="causality-violations",
         ),
-        Figure("longest broadcast path", max(calm.hops()), "hops", code="max-hops"),
+        Figure("longest broadcast path", max(calm.hops_per_peer()), "hops", code="max-hops"),
         Figure(
             "time to reach every peer", in_seconds(calm.duration_us), "s", code="broadcast-time"
         ),
         Figure("time to repair the overlay", in_seconds(result.repair_us), "s", code="repair-time"),
         Figure(
             "peers reached during the failure",
-            disaster.reached_by(disaster.duration_us),
+            disaster.count_reached_by(disaster.duration_us),
             f"of {disaster.live_peers} survivors",
             code="reached-during-failure",
         ),

@@ -233,5 +233,6 @@ class QuizClient:
         if len(instances) != 1 or instances[0][1].status != "serving":
             return False
         return all(
-            node.rooms.homes.home(room) == instances[0][0] for node in self._cluster.running()
+            node.rooms.homes.assigned_node(room) == instances[0][0]
+            for node in self._cluster.running()
         )

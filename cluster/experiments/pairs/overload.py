@@ -95,15 +95,15 @@ def least_squares_slope(points: list[tuple[int, int]]) -> float:
     return sum((x - mean_x) * (y - mean_y) for x, y in points) / spread if spread else 0.0
 
 
-def run_one_queue(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
+def run_queue_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded mailbox, a bounded mailbox and a masterless cluster under overload."""
     cluster, served_per_s = _start_primary(run, "wrong", 0)
     rate = served_per_s * OVERLOAD
-    unbounded = _overload(cluster, rate, duration_us, run.seed)
+    unbounded = _measure_overload(cluster, rate, duration_us, run.seed)
     cluster, bounded_per_s = _start_primary(run, "right", QUEUE_MAX)
-    bounded = _overload(cluster, bounded_per_s * OVERLOAD, duration_us, run.seed)
+    bounded = _measure_overload(cluster, bounded_per_s * OVERLOAD, duration_us, run.seed)
     cluster = _start_cluster(run, "right", ArchitectureConfig())
-    sharded = _overload(cluster, rate, duration_us, run.seed)
+    sharded = _measure_overload(cluster, rate, duration_us, run.seed)
     return PairOutcome(
         wrong=_queue_metrics(unbounded),
         right=(
@@ -198,7 +198,7 @@ def _node_for_request(number: int) -> str:
     return f"n{number % NODES + 1}"
 
 
-def _overload(
+def _measure_overload(
     cluster: PairCluster, requests_per_s: float, duration_us: int, seed: int
 ) -> OverloadResult:
     """Send `requests_per_s` requests per second without waiting for responses. Return measurements of the
@@ -256,7 +256,7 @@ ONE_QUEUE: Final = Pair(
     5,
     "Don't funnel everything through one process.",
     "Do shard the work, bound every mailbox, and reject the excess early.",
-    run_one_queue,
+    run_queue_experiment,
 )
 
 
@@ -337,7 +337,7 @@ class PipelineMetrics(Struct):
         )
 
     @property
-    def growth(self) -> float:
+    def queue_growth_per_s(self) -> float:
         """Growth rate of the queue on n2 during the overload, in items per second."""
         return round(least_squares_slope(self.queue) * SECOND, 1)
 
@@ -365,7 +365,7 @@ class PipelineMetrics(Struct):
         return source.entered + source.refused + source.waiting
 
     @property
-    def missing(self) -> int:
+    def missing_count(self) -> int:
         """Number of items that were neither finished nor rejected. It is meaningful once the
         pipeline is idle.
         """
@@ -389,7 +389,7 @@ def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[Floo
     )
 
 
-def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
+def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome:
     """Compare an unbounded, a load-shedding and a demand-driven pipeline under the same overload."""
     unbounded = _overload_pipeline(run, "unbounded", duration_us)
     shed = _overload_pipeline(run, "shed", duration_us)
@@ -424,7 +424,7 @@ def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome
         claims=(
             check(
                 "unbounded: the queue grows at almost the rate of the excess load",
-                (unbounded.growth, ">=", 0.9 * excess_per_s, "items/s"),
+                (unbounded.queue_growth_per_s, ">=", 0.9 * excess_per_s, "items/s"),
                 of=(len(unbounded.queue), "samples"),
             ),
             check(
@@ -464,7 +464,12 @@ def run_three_queues(run: PairRun, duration_us: int = LASTING_US) -> PairOutcome
             ),
             check(
                 "all three pipelines eventually process every accepted item",
-                (unbounded.missing + shed.missing + demand.missing, "==", 0, "missing"),
+                (
+                    unbounded.missing_count + shed.missing_count + demand.missing_count,
+                    "==",
+                    0,
+                    "missing",
+                ),
                 of=(unbounded.arrived + shed.arrived + demand.arrived, "items"),
             ),
         ),
@@ -478,7 +483,9 @@ def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Figure, ...]:
     label = "unbounded vs. backpressure"
     return (
         Figure(f"longest queue, {label}", measures.longest[1], "items", code="longest-queue"),
-        Figure(f"queue growth, {label}", measures.growth, "items/s", code="queue-growth"),
+        Figure(
+            f"queue growth, {label}", measures.queue_growth_per_s, "items/s", code="queue-growth"
+        ),
         Figure(f"peak p99 latency, {label}", in_seconds(measures.oldest_us, 3), "s", code="oldest"),
         Figure(
             f"rejected, {label}", percent(measures.refused, measures.arrived), "%", code="rejected"
@@ -554,5 +561,5 @@ THREE_QUEUES: Final = Pair(
     5,
     "Don't push work into an unbounded queue.",
     "Do apply backpressure, or shed load and count the rejections.",
-    run_three_queues,
+    run_pipeline_experiment,
 )

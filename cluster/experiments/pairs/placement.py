@@ -53,7 +53,7 @@ class MovedReplicas(Struct):
     """Number of keys that are stored on all of their owners and on no other node."""
 
     @property
-    def share(self) -> float:
+    def moved_percent(self) -> float:
         """Percentage of all replicas that moved."""
         return round(100 * self.moved / self.copies, 2) if self.copies else 0.0
 
@@ -80,7 +80,7 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
             check(
                 "modulo: about five keys in six move",
                 (
-                    round(abs(modulo.share - 500 / 6), 2),
+                    round(abs(modulo.moved_percent - 500 / 6), 2),
                     "<=",
                     TOLERANCE_POINTS,
                     "percentage points from 83.3%",
@@ -89,7 +89,7 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
             ),
             check(
                 "ring: at most 1.15 times the minimum of one replica in six moves",
-                (ring.share, "<=", round(100 * RING_BOUND, 2), "%"),
+                (ring.moved_percent, "<=", round(100 * RING_BOUND, 2), "%"),
                 of=(ring.copies, "replicas"),
             ),
             check(
@@ -108,7 +108,7 @@ def compare_modulo_and_ring(run: PairRun, key_count: int = KEYS) -> PairOutcome:
 
 def _moved_figures(result: MovedReplicas) -> tuple[Figure, ...]:
     return (
-        Figure("share of replicas moved", result.share, "%", code="moved-share"),
+        Figure("share of replicas moved", result.moved_percent, "%", code="moved-share"),
         Figure("replicas moved", result.moved, f"of {result.copies:,}", code="moved"),
         Figure(
             "share of moves between old nodes",

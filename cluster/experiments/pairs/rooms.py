@@ -87,7 +87,7 @@ class MergeResult(Struct):
         return self.acknowledged - self.shown
 
 
-def run_random_twin(run: PairRun) -> PairOutcome:
+def run_merge_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment in which a network partition leaves a quiz room running on both sides. It
     compares discarding one side's state with merging the two states.
     """
@@ -228,7 +228,7 @@ RANDOM_TWIN: Final = Pair(
     13,
     "Don't resolve a name conflict by killing one process.",
     "Do merge the state of both processes.",
-    run_random_twin,
+    run_merge_experiment,
 )
 
 
@@ -261,7 +261,7 @@ class RollingRestartResult(Struct):
     lost: dict[Keep, int] = field(default_factory=lambda: dict.fromkeys(KEEPS, 0))
 
 
-def run_kill_deploy(run: PairRun) -> PairOutcome:
+def run_restart_experiment(run: PairRun) -> PairOutcome:
     """Compare a rolling restart that kills each node with one that drains each node."""
     kill = _RollingRestartRun(run, "wrong").result
     drain = _RollingRestartRun(run, "right").result
@@ -395,5 +395,5 @@ KILL_DEPLOY: Final = Pair(
     14,
     "Don't kill nodes during a deployment.",
     "Do drain them, so that processes migrate with their state.",
-    run_kill_deploy,
+    run_restart_experiment,
 )

@@ -78,7 +78,7 @@ class RoomHistory(Struct, frozen=True):
     moments: tuple[RoomMoment, ...]
 
     @property
-    def last(self) -> RoomMoment:
+    def final_state(self) -> RoomMoment:
         """The room's state after the final step."""
         return self.moments[-1]
 
@@ -87,7 +87,7 @@ class RoomHistory(Struct, frozen=True):
         """Number of submitted points that are missing from the final scores. The stored total and
         the sum of the teams' scores can differ, so the lower of the two is used.
         """
-        board = self.last.board
+        board = self.final_state.board
         return max(self.submitted - board.total, self.submitted - sum(board.scores))
 
     @property
@@ -129,13 +129,13 @@ def _run_in_sequence(tasks: Iterable[Task]) -> Task:
         yield from task
 
 
-def run_three_ways(run: PairRun) -> PairOutcome:
+def run_concurrency_experiment(run: PairRun) -> PairOutcome:
     """Compare an unsynchronized room with the actor, channel and transaction implementations."""
     unguarded = run_room(UnguardedRoom, run.seed)
     actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
     def log_result(variant: Variant, history: RoomHistory) -> None:
-        summary = f"{history.title}: {history.last.board.total} of {history.submitted} points, {history.lost} lost"
+        summary = f"{history.title}: {history.final_state.board.total} of {history.submitted} points, {history.lost} lost"
         run.note(variant, len(history.moments) * STEP_US, summary)
 
     log_result("wrong", unguarded)
@@ -145,7 +145,10 @@ def run_three_ways(run: PairRun) -> PairOutcome:
         wrong=(
             Figure("points lost", unguarded.lost, f"of {unguarded.submitted}", code="points-lost"),
             Figure(
-                "torn reads", unguarded.last.torn, f"of {unguarded.reads} reads", code="torn-reads"
+                "torn reads",
+                unguarded.final_state.torn,
+                f"of {unguarded.reads} reads",
+                code="torn-reads",
             ),
         ),
         right=(
@@ -157,7 +160,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             ),
             Figure(
                 "torn reads",
-                sum(history.last.torn for history in right),
+                sum(history.final_state.torn for history in right),
                 "in all three designs",
                 code="torn-reads",
             ),
@@ -170,7 +173,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             ),
             Figure(
                 "transaction retries",
-                transactional.last.retries,
+                transactional.final_state.retries,
                 f"for {transactional.answers} answers",
                 code="retries",
             ),
@@ -194,7 +197,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             ),
             check(
                 "actor, channels, transactions: every read sees a consistent total",
-                (sum(history.last.torn for history in right), "==", 0, "torn reads"),
+                (sum(history.final_state.torn for history in right), "==", 0, "torn reads"),
                 of=(sum(history.reads for history in right), "reads"),
             ),
             check(
@@ -209,7 +212,7 @@ def run_three_ways(run: PairRun) -> PairOutcome:
             ),
             check(
                 "transactions: a conflict causes a retry instead of blocking",
-                (transactional.last.retries, ">", 0, "retries"),
+                (transactional.final_state.retries, ">", 0, "retries"),
                 of=(transactional.answers, "answers"),
             ),
         ),
@@ -221,5 +224,5 @@ THREE_WAYS: Final = Pair(
     16,
     "Don't update shared state without synchronization.",
     "Do give the state one owner (actor, channels), or use transactions.",
-    run_three_ways,
+    run_concurrency_experiment,
 )

@@ -79,7 +79,7 @@ class SplitBrainResult(Struct):
         return self.measures.lost_count + self.measures.unread
 
 
-def run_two_masters(run: PairRun) -> PairOutcome:
+def run_split_brain_experiment(run: PairRun) -> PairOutcome:
     """Compare two ways to replace a master during a network partition: failover after a timeout,
     and election by a majority. Both runs use the same partition and workload.
     """
@@ -154,7 +154,10 @@ def _split_brain_metrics(result: SplitBrainResult) -> tuple[Figure, ...]:
             code="majority-acknowledged",
         ),
         Figure(
-            "longest outage", in_seconds(measures.longest_outage.us), "s", code="longest-outage"
+            "longest outage",
+            in_seconds(measures.longest_outage.duration_us),
+            "s",
+            code="longest-outage",
         ),
     )
 
@@ -175,7 +178,7 @@ class _SplitBrainRun:
         self._committed = 0
         self._writing = True
         self._cluster = cluster = PairCluster(run, variant, NODES, config, self._masters.apply_fact)
-        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master")
+        cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
         cluster.note(f"all nodes follow master {master}")
         self._rng = Random(f"{run.seed}/split and clients")  # verbatim
@@ -206,7 +209,7 @@ class _SplitBrainRun:
         self._writing = False
         all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
         cluster.wait(all_ended, RESPONSE_TIMEOUT_US, "every write has a response")
-        cluster.wait(cluster.one_master, AGREED_WITHIN_US, "all nodes follow one master again")
+        cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master again")
         cluster.settle()
         cluster.note("the partition has healed, and all nodes follow one master")
         return split_at, healed_at
@@ -281,5 +284,5 @@ TWO_MASTERS: Final = Pair(
     4,
     "Don't fail over on a timeout alone.",
     "Do elect each master by majority, for a numbered term.",
-    run_two_masters,
+    run_split_brain_experiment,
 )

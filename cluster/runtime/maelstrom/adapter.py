@@ -52,7 +52,7 @@ from cluster.runtime.maelstrom.protocol import (
 )
 from cluster.values.crdt import CounterAdd, SetAdd
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions
 from cluster.wire import MalformedMessageError
 from cluster.wire import decode as decode_packet
@@ -360,7 +360,7 @@ def to_reply_body(response: Response, workload: Workload) -> Answer:
 
 
 def _decode_value(versions: Versions, workload: Workload) -> object:
-    typed_value = typed(versions)
+    typed_value = type_and_value(versions)
     if workload == "g-set":
         elements = cast("list[object]", typed_value[1]) if typed_value else []
         return [element_to_json(element) for element in elements]

@@ -45,7 +45,7 @@ from cluster.messages import (
 )
 from cluster.node import Node
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import Record, merkle_leaf_range, position
+from cluster.values.versions import Record, merkle_leaf_range, scan_position
 
 
 class MemoryRecords:
@@ -90,9 +90,11 @@ class MemoryRecords:
         """
         records = self._records.get(partition, {})
         first, end = merkle_leaf_range(leaf, leaves)
-        begin = max(first, position(after)) if after else first
+        begin = max(first, scan_position(after)) if after else first
         order = sorted(
-            (key_position, key) for key in records if begin < (key_position := position(key)) < end
+            (key_position, key)
+            for key in records
+            if begin < (key_position := scan_position(key)) < end
         )
         page: list[tuple[bytes, Record]] = []
         size = 0

@@ -102,7 +102,7 @@ class LinkMonitor:
             and queue.unacknowledged_bytes > LARGE_BYTES
         )
         if stream.stalled:
-            self._reachability.write_stalled(peer.name, segment_bytes, stream.opened, now)
+            self._reachability.record_stalled_write(peer.name, segment_bytes, stream.opened, now)
         elif not queue.unacknowledged_bytes:
             stream.largest_write = 0
             self._reachability.record_delivered_write(peer.name, segment_bytes)

@@ -122,7 +122,9 @@ class ReachabilityDetector:
                 path.datagram_seen, path.tcp_error = False, error
                 path.tcp.add(now)
 
-    def write_stalled(self, peer: NodeId, segment_bytes: int, opened_at: int, now: int) -> None:
+    def record_stalled_write(
+        self, peer: NodeId, segment_bytes: int, opened_at: int, now: int
+    ) -> None:
         """Record that a large TCP segment is still unacknowledged after retransmissions.
         `opened_at` is the time at which the connection was opened.
 

@@ -59,7 +59,7 @@ class DiskHealth:
             self._write_error, self._refused_at = reason, clock.now()
             self._refused_bytes = max(self._refused_bytes, size_bytes, 1)
 
-    def describe(self, error: Exception) -> str:
+    def describe_commit_error(self, error: Exception) -> str:
         """Return the message for a failed commit. LMDB reports a full disk as a generic I/O error."""
         if self._missing_file_error or self._has_space():
             return str(error)

@@ -19,7 +19,7 @@ from msgspec import Struct
 
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
-from cluster.values.versions import POSITION_BYTES, Record, position
+from cluster.values.versions import POSITION_BYTES, Record, scan_position
 
 Table = dict[bytes, bytes | None]
 """Pending writes to one table, by database key. A value of None deletes the key."""
@@ -75,7 +75,7 @@ def read_hint(stored: bytes) -> StoredHint | None:
 
 
 def record_key(partition: int, key: bytes) -> bytes:
-    return partition.to_bytes(2, "big") + position(key)
+    return partition.to_bytes(2, "big") + scan_position(key)
 
 
 def hint_key(target: str, partition: int, key: bytes) -> bytes:

@@ -363,7 +363,9 @@ class Store:
                 else:
                     self._call_in_loop(self._on_commit_failed, batch, str(error))
             except (lmdb.Error, OSError) as error:
-                self._call_in_loop(self._on_commit_failed, batch, self._health.describe(error))
+                self._call_in_loop(
+                    self._on_commit_failed, batch, self._health.describe_commit_error(error)
+                )
             else:
                 batch.took_s = time.thread_time() - started
                 self._call_in_loop(self._on_committed, batch)

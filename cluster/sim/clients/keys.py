@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol
 from msgspec import field
 
 from cluster.analysis.exports import JepsenEnd, JepsenOp, OpInterval, build_jepsen_history
-from cluster.analysis.history import OperationKind, OperationLog, text_of
+from cluster.analysis.history import OperationKind, OperationLog, decode_value
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.inputs import Request
@@ -26,7 +26,7 @@ from cluster.sim.clients.base import Clients, Nodes, RetryableOperation, SeededN
 from cluster.sim.options import WorldOptions
 from cluster.values.crdt import CounterAdd, SetAdd, SetRemove
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import EMPTY, Context, Versions
 
 UPDATES: Final[frozenset[OperationKind]] = frozenset({"count", "add", "remove"})
@@ -84,7 +84,7 @@ class KeyLog(OperationLog[KeyOperation]):
         value: str = "",
     ) -> KeyOperation:
         """Record the start of an operation. `read` contains the versions that the client has seen."""
-        values = [text_of(s.value) for s in read.siblings if s.value is not None]
+        values = [decode_value(s.value) for s in read.siblings if s.value is not None]
         deleted = len(values) < len(read.siblings)
         return self.begin(
             KeyOperation(
@@ -267,7 +267,9 @@ class MixedClients(KeyClients):
         """Send a request that removes a random element from a set. The element is chosen from the
         result of the earlier `read`. If the set was empty, no request is sent.
         """
-        typed_value = typed(read.read) if read.outcome == "ok" and read.read is not None else None
+        typed_value = (
+            type_and_value(read.read) if read.outcome == "ok" and read.read is not None else None
+        )
         elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
             self._schedule_next(client, rng)
@@ -289,10 +291,10 @@ def live_values(versions: Versions) -> tuple[str, ...]:
     """Return a key's values as text, excluding tombstones. A typed value, such as a counter,
     produces a single string.
     """
-    typed_value = typed(versions)
+    typed_value = type_and_value(versions)
     if typed_value is not None:
         return (str(typed_value[1]),)
-    return tuple(text_of(s.value) for s in versions.siblings if s.value is not None)
+    return tuple(decode_value(s.value) for s in versions.siblings if s.value is not None)
 
 
 # --- histories for external checkers -----------------------------------------------------------------
@@ -324,10 +326,10 @@ def _jepsen_argument(op: KeyOperation) -> object:
 
 
 def _jepsen_read_value(versions: Versions) -> object:
-    typed_value = typed(versions)
+    typed_value = type_and_value(versions)
     if typed_value is not None:
         return typed_value[1]
-    values = [text_of(s.value) for s in versions.siblings if s.value is not None]
+    values = [decode_value(s.value) for s in versions.siblings if s.value is not None]
     return values if len(values) > 1 else next(iter(values), None)
 
 
@@ -343,7 +345,7 @@ def history_rows(log: KeyLog) -> list[dict[str, Any]]:
             siblings = op.read.siblings if op.read is not None else ()
             argument, result = (
                 None,
-                sorted(text_of(s.value) for s in siblings if s.value is not None),
+                sorted(decode_value(s.value) for s in siblings if s.value is not None),
             )
         function = {"read": "get", "write": "put"}.get(op.kind, op.kind)
         base = {"f": function, "process": op.client, "key": op.key}

@@ -215,11 +215,11 @@ class QuizClients(KeyClients):
 
     # --- rooms -----------------------------------------------------------------------------------
 
-    def crash(self, room: str) -> None:
+    def crash_room(self, room: str) -> None:
         """Make a room's process crash."""
         self._send_to_room(RoomRequest(room, "call", b'{"crash": {}}'), lambda _response: None)
 
-    def quiz(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
+    def run_quiz_room(self, room: str, keep: Keep, then: Callable[[int], None]) -> None:
         """Open a quiz room and submit answers to it. `keep` specifies how the room's state is
         preserved if its node fails.
 
@@ -239,7 +239,7 @@ class QuizClients(KeyClients):
 
     def count(self, room: str, keep: Keep, acknowledged: int) -> None:
         """Query the number of answers in a room, and report it in a `RoomCounted` event. The room
-        must have been opened with `quiz`.
+        must have been opened with `run_quiz_room`.
         """
 
         def on_reply(reply: bytes) -> None:

@@ -65,7 +65,7 @@ def correct_choice_index(room: str, number: int) -> int:
     return (len(room) + number) % CHOICES
 
 
-def points(room: str, number: int) -> int:
+def points_for_question(room: str, number: int) -> int:
     return 1 + (3 * len(room) + number) % POINTS
 
 
@@ -206,7 +206,7 @@ class RoomClients(Clients[RoomOperation]):
             "question": "?",
             "choices": [str(choice) for choice in range(CHOICES)],
             "right": correct_choice_index(room, number),
-            "points": points(room, number),
+            "points": points_for_question(room, number),
         }
         if rng.random() < 1 / 2:
             question["closes_ms"] = rng.randint(200, 20_000)
@@ -249,7 +249,7 @@ class RoomClients(Clients[RoomOperation]):
         self, player: str, room: str, number: int, rng: Random, on_done: Done, *, idempotent: bool
     ) -> None:
         choice = correct_choice_index(room, number)
-        worth = points(room, number)
+        worth = points_for_question(room, number)
         if rng.random() >= RIGHT:
             choice, worth = (choice + 1) % CHOICES, 0
         body = {"answer": {"player": player, "question": number, "choice": choice}}

@@ -105,7 +105,9 @@ class WatchedWorld:
         options = draw_options(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
-        self.world = World(setup.seed, config(setup.nodes, kind, setup.profile), options.conditions)
+        self.world = World(
+            setup.seed, config_for_cluster(setup.nodes, kind, setup.profile), options.conditions
+        )
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
         self.requests = ManualRequests(self.world)
@@ -211,7 +213,7 @@ class WatchedWorld:
             e.subject for e in episodes if e.kind == "leave" and nodes.get(e.subject) is None
         }
         return all(e.kind in HARMLESS for e in episodes) and all(
-            node is not None and not node.transfers.receiving and not node.hints.depths()
+            node is not None and not node.transfers.receiving and not node.hints.counts_by_target()
             for name, node in nodes.items()
             if name not in departed
         )
@@ -287,7 +289,7 @@ def sample_evenly(names: Sequence[str], count: int) -> list[str]:
     return [names[index * last // (count - 1)] for index in range(count)]
 
 
-def config(
+def config_for_cluster(
     nodes: int, kind: ArchitectureName = "masterless", profile_name: ProfileName | None = None
 ) -> Config:
     """Return the node configuration for a simulated cluster of this size."""
@@ -359,7 +361,7 @@ class WatchSession:
                     return self._build_response(refused=STILL_REWINDING, code="rewinding")
                 self.simulation.step(command)
             case ManualFault() | ManualRequest():
-                return self._act(command)
+                return self._apply_user_action(command)
             case ReplicaQuery():
                 return replace(
                     self._build_response(), stored=stored_versions(self.simulation.world, command)
@@ -398,7 +400,7 @@ class WatchSession:
     def _is_rewinding(self) -> bool:
         return bool(self._replay_queue) or self.simulation.world.now < self._rewind_target
 
-    def _act(self, action: ManualFault | ManualRequest) -> WatchResponse:
+    def _apply_user_action(self, action: ManualFault | ManualRequest) -> WatchResponse:
         if self._is_rewinding():
             return self._build_response(refused=STILL_REWINDING, code="rewinding")
         try:

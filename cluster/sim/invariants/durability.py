@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.analysis.history import RunHistory, text_of
+from cluster.analysis.history import RunHistory, decode_value
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import SECOND
 from cluster.effects import DropRecord, Persist, PutRecord
@@ -54,7 +54,7 @@ class SafeDeletionInvariant(Invariant):
             return
         raise InvariantBrokenError(
             "deletion",
-            f"{host.name} deleted {text_of(key)} in partition {partition}, but no other "
+            f"{host.name} deleted {decode_value(key)} in partition {partition}, but no other "
             "disk has all its versions",
             "last-copy-dropped",
         )
@@ -102,13 +102,13 @@ class UniqueDotInvariant(Invariant):
             a, b = _describe_sibling(before), _describe_sibling(sibling)
             raise InvariantBrokenError(
                 "dots",
-                f"{host.name} stored {b} in {text_of(key)} with version {sibling.actor}:{sibling.counter}, but that version already belongs to {a}",
+                f"{host.name} stored {b} in {decode_value(key)} with version {sibling.actor}:{sibling.counter}, but that version already belongs to {a}",
                 "dot-reused",
             )
 
 
 def _describe_sibling(sibling: Sibling) -> str:
-    return "a tombstone" if sibling.value is None else text_of(sibling.value[:40])
+    return "a tombstone" if sibling.value is None else decode_value(sibling.value[:40])
 
 
 class HistoryInvariant(Invariant):
@@ -171,7 +171,7 @@ class WriteSurvivalInvariant(Invariant):
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         changes = self.log.changes.get(key, [])
-        present = {text_of(s.value) for s in versions.siblings if s.value is not None}
+        present = {decode_value(s.value) for s in versions.siblings if s.value is not None}
         superseded = _superseded_write_numbers(changes)
         for op in changes:
             if op.outcome != "ok":
@@ -202,7 +202,7 @@ class WriteSurvivalInvariant(Invariant):
     def _check_no_resurrection(self, op: KeyOperation, final: Versions, location: str) -> None:
         for sibling in final.siblings:
             if op.context.get(sibling.actor, 0) >= sibling.counter:
-                what = "a tombstone" if sibling.value is None else text_of(sibling.value)
+                what = "a tombstone" if sibling.value is None else decode_value(sibling.value)
                 verb = "deleted" if op.kind == "delete" else "replaced"
                 raise InvariantBrokenError(
                     "resurrection",
@@ -218,7 +218,7 @@ def _superseded_write_numbers(changes: list[KeyOperation]) -> set[int]:
     """
     superseded: set[int] = set()
     for op in reversed(changes):  # An operation can only have seen earlier ones.
-        if op.possible or op.number in superseded:
+        if op.may_have_applied or op.number in superseded:
             superseded.update(op.dependencies)
     return superseded
 

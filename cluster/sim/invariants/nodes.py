@@ -46,7 +46,7 @@ class QueueLimitInvariant(Invariant):
         _check_range(host, "open operations", operations, data.operations_max)
         # A delivered batch frees capacity, but it returns if the disk rejects its deletion.
         hints_max = data.hints_max + data.hint_batch
-        for depth in node.hints.depths():
+        for depth in node.hints.counts_by_target():
             _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
         members = len(node.members.claims)
         room_timers = sum(len(process.timers) for process in node.rooms.running.values())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.analysis.history import text_of
+from cluster.analysis.history import decode_value
 from cluster.messages import ReadResponse, WriteResponse
 from cluster.sim.clients.keys import KeyOperation
 from cluster.sim.invariants.base import (
@@ -74,11 +74,11 @@ class ResponseInvariant(Invariant):
         for sibling in versions.siblings:
             if sibling.value is None:
                 continue
-            op = self.log.find_write(key, text_of(sibling.value))
+            op = self.log.find_write(key, decode_value(sibling.value))
             if op is None:
                 raise InvariantBrokenError(
                     "values",
-                    f"{location} shows {text_of(sibling.value)} in {key}, but no client wrote "
+                    f"{location} shows {decode_value(sibling.value)} in {key}, but no client wrote "
                     "that value",
                     "unexplained-value",
                 )
@@ -110,7 +110,7 @@ class ResponseInvariant(Invariant):
     ) -> None:
         for other in versions.siblings:
             if other is not sibling and op.context.get(other.actor, 0) >= other.counter:
-                old = "a tombstone" if other.value is None else text_of(other.value)
+                old = "a tombstone" if other.value is None else decode_value(other.value)
                 raise InvariantBrokenError(
                     "siblings",
                     f"{location} shows {old} as a sibling of write {op.number} of {key}, although that write should have replaced the older value",
@@ -135,7 +135,7 @@ class NotFoundInvariant(Invariant):
             return
         self.checked += 1
         changes = self.log.changes.get(op.key, [])
-        if any(change.kind == "delete" and change.possible for change in changes):
+        if any(change.kind == "delete" and change.may_have_applied for change in changes):
             return
         ring = node.placement.ring
         holders = ring.owners[partition_of(op.key.encode(), ring.partitions)]

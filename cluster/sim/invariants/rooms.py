@@ -85,7 +85,7 @@ class TokenInvariant:
                 self.given_up.pop(room, None)
                 self.check_unique_tokens(room)
                 if self._failure_free:
-                    self._check_sole_server(fact, room)
+                    self._check_single_instance(fact, room)
             case NameWon(room, token):
                 self._check_announcement(fact, "won", room, token)
                 self.check_unique_tokens(room)
@@ -140,7 +140,7 @@ class TokenInvariant:
                     "token-shared",
                 )
 
-    def _check_sole_server(self, fact: Fact, room: str) -> None:
+    def _check_single_instance(self, fact: Fact, room: str) -> None:
         serving = [
             n for n, process in room_processes(self._world, room) if process.status == "serving"
         ]
@@ -265,7 +265,7 @@ class RoomPlacementInvariant:
             if not rooms[room].closes and room not in self._tokens.given_up
         ]
 
-    def settled(self, nodes: list[Node]) -> bool:
+    def are_rooms_in_place(self, nodes: list[Node]) -> bool:
         """Return whether all open rooms are running in the right place. Each room must have exactly
         one process, which serves requests on the node to which the room is assigned.
         """
@@ -299,7 +299,7 @@ class RoomPlacementInvariant:
                 return (
                     f"question {question.number} of {room} on {host_name} has no timer to close it"
                 )
-            homes = sorted({str(node.rooms.homes.home(room)) for node in nodes})
+            homes = sorted({str(node.rooms.homes.assigned_node(room)) for node in nodes})
             if homes != [host_name]:
                 return f"{room} runs on {host_name}, but its home node is {' or '.join(homes)}"
         return ""
@@ -415,7 +415,7 @@ class ScoreInvariant:
                 room, location, f"a score for {player} of", state.scores.get(player, 0), allowed
             )
         self._check_range(room, location, "answers:", state.answers, answers)
-        cheers = sum(op.action == "cheer" and op.possible for op in operations)
+        cheers = sum(op.action == "cheer" and op.may_have_applied for op in operations)
         self._check_range(room, location, "cheers:", state.cheers, AllowedRange(0, cheers))
         self._check_player_count(room, location, state)
 

@@ -13,7 +13,7 @@ from cluster.sim.invariants.base import (
     context_covers,
 )
 from cluster.values.crdt import TYPE_OF, CounterAdd, SetAdd, Shown
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions
 
 COUNTER: Final = TYPE_OF[CounterAdd]
@@ -57,7 +57,9 @@ class CrdtValueInvariant(Invariant):
         where = f"read {op.number}"
         if changes[0].kind == "count":
             total = _counter_value(op.key, response.versions, where)
-            self._check_counter_range(op.key, total, [c for c in changes if c.possible], [], where)
+            self._check_counter_range(
+                op.key, total, [c for c in changes if c.may_have_applied], [], where
+            )
         else:
             self._check_elements_were_added(
                 op.key, _set_elements(op.key, response.versions, where), changes, where
@@ -70,9 +72,9 @@ class CrdtValueInvariant(Invariant):
         if not changes:
             return
         self.checked += 1
-        certain = [op for op in changes if op.outcome == "ok" and not self._is_excused(op)]
+        certain = [op for op in changes if op.outcome == "ok" and not self._may_be_lost(op)]
         certain_numbers = {op.number for op in certain}
-        unknown = [op for op in changes if op.possible and op.number not in certain_numbers]
+        unknown = [op for op in changes if op.may_have_applied and op.number not in certain_numbers]
         if changes[0].kind == "count":
             self._check_counter_range(
                 key, _counter_value(key, versions, location), unknown, certain, location
@@ -84,7 +86,7 @@ class CrdtValueInvariant(Invariant):
             self._check_not_rejected(self.log.operations[number], seen_at)
         self._check_set_membership(present, changes, certain_numbers, location)
 
-    def _is_excused(self, op: KeyOperation) -> bool:
+    def _may_be_lost(self, op: KeyOperation) -> bool:
         excused = self.context.may_be_lost(op)
         self.excused += excused
         return excused
@@ -137,7 +139,7 @@ class CrdtValueInvariant(Invariant):
             self._check_not_rejected(op, location)
 
     def _check_not_rejected(self, op: KeyOperation, location: str) -> None:
-        if not op.possible:
+        if not op.may_have_applied:
             raise InvariantBrokenError(
                 "exact",
                 f"addition {op.number} to the set {op.key} was rejected, but {location} shows "
@@ -154,7 +156,7 @@ class CrdtValueInvariant(Invariant):
     ) -> None:
         removals: dict[str, list[KeyOperation]] = {}
         for op in changes:
-            if op.kind == "remove" and op.possible:
+            if op.kind == "remove" and op.may_have_applied:
                 removals.setdefault(op.elements[0], []).append(op)
         for op in changes:
             if op.kind != "add":
@@ -214,7 +216,7 @@ def _set_elements(key: str, versions: Versions, location: str) -> frozenset[str]
 
 
 def _crdt_value(key: str, versions: Versions, expected_type: str, location: str) -> Shown | None:
-    decoded = typed(versions)
+    decoded = type_and_value(versions)
     if decoded is None and not any(s.value is not None for s in versions.siblings):
         return None
     if decoded is None or decoded[0] != expected_type:

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from talk.presenter.model import PresenterMoment, Programme
-from talk.presenter.terminal.panels import WIDE, PresenterPainter, TerminalState, clipped
+from talk.presenter.terminal.panels import WIDE, PresenterPainter, TerminalState, truncate_to_width
 from tui.draw.frame import Frame
 from tui.draw.frame import StyledText as Runs
 
@@ -83,7 +83,9 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
         x, y = (left, middle)[index % 2], bottom + 2 + index // 2
         frame.text(x, y, way.key, "key" if way.available else "faint")
         available = (middle - 2 if x == left else width - 1) - x - 3
-        frame.text(x + 3, y, clipped(way.text, available), "" if way.available else "faint")
+        frame.text(
+            x + 3, y, truncate_to_width(way.text, available), "" if way.available else "faint"
+        )
     painter.draw_overview(height - 6)
     painter.draw_schedule_status(height - 4)
     painter.draw_status_line(height - 2)
@@ -134,7 +136,7 @@ def _paint_narrow_layout(painter: PresenterPainter) -> None:
         after = frame.text(
             1, height - 5, f"next     {next_slide.position or next_slide.number}  ", "muted"
         )
-        frame.text(after, height - 5, clipped(next_slide.title + live, width - after - 2))
+        frame.text(after, height - 5, truncate_to_width(next_slide.title + live, width - after - 2))
     if moment.states:
         frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
     painter.draw_schedule_status(height - 4)
@@ -146,8 +148,8 @@ def _paint_cluster_status(painter: PresenterPainter, y: int) -> None:
     moment = painter.moment
     x = painter.frame.text(1, y, "CLUSTER", "muted") + 3
     label = ", ".join(filter(None, (moment.cluster, moment.machine)))
-    x = painter.frame.text(x, y, clipped(label, painter.frame.width - x - 1)) + 3
+    x = painter.frame.text(x, y, truncate_to_width(label, painter.frame.width - x - 1)) + 3
     available = painter.frame.width - x - 1
     if moment.verdict and available > 24:
         role = {"good": "good", "warn": "warn", "bad": "bad"}.get(moment.tone, "muted")
-        painter.frame.text(x, y, clipped(moment.verdict, available), role)
+        painter.frame.text(x, y, truncate_to_width(moment.verdict, available), role)

@@ -73,7 +73,7 @@ def visible_range(item_widths: Sequence[int], current_index: int, width: int) ->
             return first, last
 
 
-def clipped(text: str, width: int) -> str:
+def truncate_to_width(text: str, width: int) -> str:
     """Truncate text to `width` cells, ending it with an ellipsis if it was shortened."""
     return fit(text, width) if width > 1 or text_width(text) <= width else ""
 
@@ -198,7 +198,11 @@ class PresenterPainter:
         number = f" {moment.position or moment.number}  "
         after = self.frame.text(0, 0, number, "accent")
         self.frame.text(
-            after, 0, clipped(moment.title or "(no title)", x - after - 2), "title", bold=True
+            after,
+            0,
+            truncate_to_width(moment.title or "(no title)", x - after - 2),
+            "title",
+            bold=True,
         )
         for text, role in parts:
             x = self.frame.text(x, 0, text, role) + 3
@@ -232,9 +236,9 @@ class PresenterPainter:
         role = CUE_ROLES[line.state]
         when = elapsed(int(line.at_s)) if line.at_s >= 0 else line.state
         when = when if line.at_s >= 0 or line.state in ("next", "then") else ""
-        label = clipped(line.detail, width // 2)
+        label = truncate_to_width(line.detail, width // 2)
         available = width - 9 - len(label) - (2 if label else 0)
-        text = clipped(line.text, available)
+        text = truncate_to_width(line.text, available)
         lead = "" if line.state in ("done", "next") else role
         pad = " " * max(1, width - 9 - len(text) - len(label))
         return [(f"{mark} ", role), (f"{when:<7}", "muted"), (text + pad, lead), (label, role)]
@@ -258,15 +262,17 @@ class PresenterPainter:
             rows: list[Runs] = [[(f"{mark} ", role), (claim.text + gap, ""), (claim.found, role)]]
         else:
             rows = [
-                [(f"{mark} ", role), (clipped(claim.text, available), "")],
-                [("  " + clipped(claim.found, available).rjust(available), role)],
+                [(f"{mark} ", role), (truncate_to_width(claim.text, available), "")],
+                [("  " + truncate_to_width(claim.found, available).rjust(available), role)],
             ]
         if show_timings and claim.usual_s:
             durations = " ".join(f"{seconds:.2f}" for seconds in claim.usual_s)
             rows.append(
                 [
                     (
-                        clipped(f"  last {len(claim.usual_s)} rehearsals  {durations} s", width),
+                        truncate_to_width(
+                            f"  last {len(claim.usual_s)} rehearsals  {durations} s", width
+                        ),
                         "muted",
                     )
                 ]
@@ -293,11 +299,13 @@ class PresenterPainter:
         next_slide = self.moment.next_slide
         if next_slide is None:
             return [[("this is the last slide", "muted")]]
-        rows: list[Runs] = [[(clipped(next_slide.title or "(no title)", width), "title")]]
+        rows: list[Runs] = [[(truncate_to_width(next_slide.title or "(no title)", width), "title")]]
         if next_slide.live or next_slide.begins:
             live = f"live: {next_slide.live}" if next_slide.live else ""
             begins = f"on entry: {next_slide.begins}" if next_slide.begins else ""
-            rows.append([(clipped("; ".join(filter(None, (live, begins))), width), "muted")])
+            rows.append(
+                [(truncate_to_width("; ".join(filter(None, (live, begins))), width), "muted")]
+            )
         for text in next_slide.words:
             rows += [[(line, "muted")] for line in wrap(text, width)]
         return rows
@@ -314,7 +322,7 @@ class PresenterPainter:
             label, role = f"not connected: {self.state.disconnect_reason}; retrying", "bad"
         elif moment.preparing or moment.notice:
             label, role = moment.preparing or moment.notice, "suspect"
-        self.frame.text(1, y, clipped(label, width - 2), role)
+        self.frame.text(1, y, truncate_to_width(label, width - 2), role)
 
     def draw_overview(self, y: int) -> None:
         """Draw the slide overview with the minutes for each slide, centered on the current slide."""

@@ -234,7 +234,7 @@ class BeamCluster:
         if done and self._response is not None and not self._response.done():
             self._response.set_result(line)
 
-    def take(self) -> list[Fact]:
+    def take_new_facts(self) -> list[Fact]:
         """Return the facts since the last call. They have already been applied to `view`."""
         self._read()
         facts, self._facts = self._facts, []

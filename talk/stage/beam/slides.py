@@ -91,10 +91,10 @@ class BeamSlideController:
 
     async def perform(self, command: tuple[str, ...]) -> None:
         """Run a command after the nodes are prepared for the slide. Raise `BeamError` on failure."""
-        await self.settled()
+        await self.wait_until_prepared()
         await self.cluster.perform(command)
 
-    async def settled(self) -> None:
+    async def wait_until_prepared(self) -> None:
         """Wait until the nodes are prepared for the current slide."""
         if self._task is not None:
             await asyncio.wait([self._task])

@@ -84,7 +84,7 @@ def _lay_out_slide_text(stage: StageScene, width: int, spacing: int = 0) -> list
     return lay_out_columns(blocks, stage.slide.columns, stage.step, width, spacing=spacing)
 
 
-def _joined(*sections: list[Line], gap: int = 1) -> list[Line]:
+def _join_sections(*sections: list[Line], gap: int = 1) -> list[Line]:
     """Concatenate the sections that aren't empty, with `gap` blank lines between them."""
     return [line for lines in sections if lines for line in (*blank_lines(gap), *lines)][gap:]
 
@@ -97,30 +97,36 @@ def _paint_text_only(frame: Frame, stage: StageScene, box: Box) -> None:
     """Draw a slide that has no diagram. Use the largest line spacing that still leaves a margin
     above and below the text.
     """
-    results = _joined(lay_out_caption(stage, box.width), lay_out_claims(stage, box.width))
+    results = _join_sections(lay_out_caption(stage, box.width), lay_out_claims(stage, box.width))
     available = box.height - (len(results) + 1 if results else 0)
     widest = 1 if stage.slide.centred or box.height < 24 else AIR_MAX
     layouts = (_lay_out_slide_text(stage, box.width, spacing) for spacing in range(widest, 0, -1))
     lines = next((lines for lines in layouts if len(lines) + 2 <= available), None)
     lines = (lines or _lay_out_slide_text(stage, box.width))[: max(0, available)]
     heading = (
-        _heading(frame, stage, box.width, available - len(lines)) if stage.slide.centred else []
+        _lay_out_heading(frame, stage, box.width, available - len(lines))
+        if stage.slide.centred
+        else []
     )
-    _draw_in_middle(frame, _joined(heading, lines, results), box)
+    _draw_in_middle(frame, _join_sections(heading, lines, results), box)
 
 
-def _heading(frame: Frame, stage: StageScene, width: int, height: int) -> list[Line]:
+def _lay_out_heading(frame: Frame, stage: StageScene, width: int, height: int) -> list[Line]:
     """Lay out the title of a centred slide. The deck's title slide uses block letters if they fit."""
     slide = stage.slide
     subtitle = centred(wrap([[(slide.subtitle, "")]], width, Ink("accent", bold=True)), width)
     may_enlarge = slide.number == 1 and stage.block_letters and stage.scene.glyphs != "ascii"
-    title = _block_title(slide.title, width, height - len(subtitle) - 2) if may_enlarge else []
+    title = (
+        _lay_out_large_title(slide.title, width, height - len(subtitle) - 2) if may_enlarge else []
+    )
     if title:
         frame.add_large_text(slide.title)
-    return _joined(title or centred(wrap([[(slide.title, "strong")]], width), width), subtitle)
+    return _join_sections(
+        title or centred(wrap([[(slide.title, "strong")]], width), width), subtitle
+    )
 
 
-def _block_title(title: str, width: int, height: int) -> list[Line]:
+def _lay_out_large_title(title: str, width: int, height: int) -> list[Line]:
     """Lay out a title in block letters, or return an empty list if it doesn't fit.
 
     If the whole title is too long, only part of it uses block letters. That part starts at a
@@ -140,7 +146,7 @@ def _block_title(title: str, width: int, height: int) -> list[Line]:
         rows = render_large_text(" ".join(words[start:end]), width, height - plain_rows)
         if rows is not None:
             letters = [[Span(row, Ink("title"))] for row in rows]
-            return centred(_joined(opening, letters, closing), width)
+            return centred(_join_sections(opening, letters, closing), width)
     return []
 
 
@@ -159,13 +165,13 @@ def _paint_side_by_side(frame: Frame, stage: StageScene, diagram: Diagram, box: 
     left, right = box.split_left(max(TEXT_MIN + 2, box.width - picture_width))
     left = left.inset(max(0, left.width - TEXT_MAX) // 2, 0)
     width = left.width - 2
-    results = _joined(
+    results = _join_sections(
         lay_out_claims(stage, width, stacked=True),
         lay_out_caption(stage, width, limit=4, centre=False),
     )
     text = lay_out_blocks(_main_blocks(stage), stage.step, width, centre=False)
     text = text[: max(0, box.height - len(results) - 1)]
-    _draw_in_middle(frame, _joined(text, results, gap=2 if box.height >= 24 else 1), left)
+    _draw_in_middle(frame, _join_sections(text, results, gap=2 if box.height >= 24 else 1), left)
     _paint_diagram(frame, stage, diagram, right)
 
 

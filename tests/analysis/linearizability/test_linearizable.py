@@ -21,7 +21,7 @@ from cluster.analysis.linearizability.counterexamples import (
     find_contradiction,
     shrink_counterexample,
 )
-from cluster.analysis.linearizability.search import find_order, steps_of
+from cluster.analysis.linearizability.search import find_linearization, to_register_steps
 from tests.analysis.histories import count, delete, read, refused, story, twice, write
 from tests.analysis.linearizability.every_order import has_an_order
 
@@ -166,11 +166,11 @@ def test_anomaly_lists_only_the_operations_that_show_it() -> None:
 
 
 def test_search_that_exceeds_its_limit_is_undecided() -> None:
-    operations = steps_of(
+    operations = to_register_steps(
         story(*(write(f"v{n}", n, 1_000) for n in range(9)), read(1, 2_000, "v3"))
     )
-    assert find_order(operations, 100).answer == "yes"
-    assert find_order(operations, 0).answer == "undecided"
+    assert find_linearization(operations, 100).answer == "yes"
+    assert find_linearization(operations, 0).answer == "undecided"
     ops = [write(f"v{n}", 0, 1_000 + n) for n in range(6)] + [delete(0, 1_000)]
     ops += [read(2_000, 2_001, "v1"), read(2_002, 2_003)]
     verdict = check_key_linearizable("k", list(story(*ops)), states_max=3)
@@ -324,7 +324,7 @@ def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, .
     truth = has_an_order(operations)
     verdict = check_key_linearizable("k", list(operations))
     assert verdict.linearizable == ("yes" if truth else "no")
-    assert find_order(steps_of(operations), 10_000).answer == verdict.linearizable
+    assert find_linearization(to_register_steps(operations), 10_000).answer == verdict.linearizable
     if find_contradiction(operations):
         assert not truth
     if verdict.anomaly is not None:
@@ -353,13 +353,13 @@ def test_contradiction_check_matches_the_search_for_unique_values(
     operations: tuple[ClientOperation, ...],
 ) -> None:
     core = find_contradiction(operations)
-    answer = find_order(steps_of(operations), 10_000).answer
+    answer = find_linearization(to_register_steps(operations), 10_000).answer
     assert answer == ("no" if core else "yes")
     if core:
         assert len(core) <= 6
-        assert find_order(steps_of(core), 10_000).answer == "no"
+        assert find_linearization(to_register_steps(core), 10_000).answer == "no"
         less = shrink_counterexample(operations, 10_000, 100)
-        assert find_order(steps_of(less), 10_000).answer == "no"
+        assert find_linearization(to_register_steps(less), 10_000).answer == "no"
         assert len(less) <= len(operations)
 
 
@@ -400,6 +400,9 @@ def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
         if verdict.anomaly is not None:
             print(f"{took:.3f} s, {verdict.states} states, {verdict.anomaly.sentence}")
             assert len(verdict.anomaly.operations) < 12
-            assert find_order(steps_of(verdict.anomaly.operations), 10_000).answer == "no"
+            assert (
+                find_linearization(to_register_steps(verdict.anomaly.operations), 10_000).answer
+                == "no"
+            )
             names.append(verdict.anomaly.name)
     assert len(names) > 3

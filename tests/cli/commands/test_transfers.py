@@ -61,7 +61,9 @@ def test_cancelled_transfer_is_not_reported_as_running() -> None:
     both = status(view_of(world), world.now).verdict
     assert "n4 is still receiving 3 partitions; " + said in both
     world.until(
-        lambda: world.node("n4").transfers.waiting() == (cancelled,), 120, "all others to be filled"
+        lambda: world.node("n4").transfers.incomplete_partitions() == (cancelled,),
+        120,
+        "all others to be filled",
     )
     view = view_of(world)
     alone = status(view, world.now).verdict

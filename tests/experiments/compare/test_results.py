@@ -37,9 +37,9 @@ def test_cluster_is_unavailable_while_its_only_master_is_dead(
     assert found.during.attempted_count > 100
     alive = {each.node for each in found.asked if each.tried > 10}
     assert alive == {"n2", "n3", "n4", "n5"}
-    assert found.measures.longest_outage.us > 8_000_000
+    assert found.measures.longest_outage.duration_us > 8_000_000
     # All requests succeed again after the master has restarted.
-    assert found.strip[-1].share == 1.0
+    assert found.strip[-1].success_rate == 1.0
     assert [reign.node for reign in found.reigns] == ["n1", "n1"]
 
 
@@ -47,8 +47,8 @@ def test_cluster_is_unavailable_while_its_only_master_is_dead(
 @pytest.mark.parametrize("schedule", ["kill-one", "kill-master"])
 def test_masterless_stays_available_while_one_node_is_dead(schedule: ScheduleName) -> None:
     found = row(schedule, "masterless")
-    assert found.during.share is not None
-    assert found.during.share > 0.97
+    assert found.during.success_rate is not None
+    assert found.during.success_rate > 0.97
     assert found.measures.lost_count == found.measures.unread == 0
     assert found.settled_us is not None
 

@@ -14,7 +14,7 @@ from cluster.experiments.compare.schedules import (
     FOUNDERS,
     SCHEDULE_DESCRIPTIONS,
     WorkloadConfig,
-    plan,
+    plan_fault_schedule,
     planned_requests,
     retarget_plan_to_master,
 )
@@ -27,12 +27,12 @@ from cluster.values.members import NOBODY, NodeId
 def test_schedule_starts_and_ends_without_faults_and_marks_every_episode(
     name: str, seed: int
 ) -> None:
-    found = plan(name, seed)
-    assert found == plan(found.name, seed)
+    found = plan_fault_schedule(name, seed)
+    assert found == plan_fault_schedule(found.name, seed)
     assert SCHEDULE_DESCRIPTIONS[found.name]
     assert found.episodes
     assert min(e.at for e in found.episodes) == found.fault_period_us[0] >= BEFORE_US
-    ends = [e.ends for e in found.episodes if e.kind != "join"]
+    ends = [e.ends_at_us for e in found.episodes if e.kind != "join"]
     assert all(end <= found.lasting_us - AFTER_US for end in ends)
     begun = [mark.at_us for mark in found.marks if mark.harm]
     assert begun == sorted(e.at for e in found.episodes)
@@ -42,23 +42,23 @@ def test_schedule_starts_and_ends_without_faults_and_marks_every_episode(
 
 @pytest.mark.parametrize("seed", range(20))
 def test_churn_episodes_do_not_overlap_or_affect_the_witness(seed: int) -> None:
-    found = plan("churn", seed)
+    found = plan_fault_schedule("churn", seed)
     passing = [e for e in found.episodes if e.kind != "join"]
     for earlier, later in pairwise(passing):
-        assert earlier.ends < later.at
+        assert earlier.ends_at_us < later.at
     assert found.witness in FOUNDERS
     assert found.witness not in {e.subject for e in found.episodes}
     assert len(found.episodes) == 6
 
 
 def test_seed_determines_the_fault_time_and_the_target() -> None:
-    kills = [plan("kill-one", seed).episodes[0] for seed in range(20)]
+    kills = [plan_fault_schedule("kill-one", seed).episodes[0] for seed in range(20)]
     assert {kill.subject for kill in kills} == set(FOUNDERS[1:])
     assert len({kill.at for kill in kills}) > 15
 
 
 def test_schedule_swaps_n1_with_the_actual_master() -> None:
-    cut = plan("split-2-3", 1)
+    cut = plan_fault_schedule("split-2-3", 1)
     assert retarget_plan_to_master(cut, NodeId("n1")) == retarget_plan_to_master(cut, NOBODY) == cut
     other = retarget_plan_to_master(cut, NodeId("n5"))
     assert (other.episodes[0].subject, other.episodes[0].peers) == ("n5", ("n2",))
@@ -70,7 +70,7 @@ def test_schedule_swaps_n1_with_the_actual_master() -> None:
 
 def test_too_short_schedule_is_rejected() -> None:
     with pytest.raises(ValueError, match=r"\b14\b"):
-        plan("kill-one", 1, 5 * SECOND)
+        plan_fault_schedule("kill-one", 1, 5 * SECOND)
 
 
 def test_planned_requests_match_the_rate_and_the_hot_key_share() -> None:

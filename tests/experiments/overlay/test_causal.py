@@ -60,7 +60,7 @@ def test_causal_order_survives_reordering_and_duplication(
                 assert before[free.dot] <= set(read)
                 read.append(free.dot)
     assert sorted(read) == sorted(broadcast.dot for broadcast in broadcasts)
-    assert order.waiting == 0
+    assert order.waiting_count == 0
 
 
 @given(turns)
@@ -84,7 +84,7 @@ def test_reply_is_held_until_its_question_is_delivered() -> None:
     assert answer is not None
     reader = CausalDeliveryBuffer(READER, CausalConfig())
     assert reader.receive(answer) == []
-    assert reader.waiting == 1
+    assert reader.waiting_count == 1
     assert reader.receive(question) == [question, answer]
     assert reader.receive(answer) == "known"
 
@@ -101,7 +101,7 @@ def test_buffer_is_bounded_and_a_rejected_broadcast_can_be_resent() -> None:
     reader = CausalDeliveryBuffer(READER, CausalConfig(waiting_max=2))
     broadcasts = [BroadcastMessage(Dot(AUTHORS[0], number)) for number in range(1, 5)]
     assert [reader.receive(broadcast) for broadcast in reversed(broadcasts[1:])] == [[], [], "full"]
-    assert (reader.waiting, reader.refused) == (2, 1)
+    assert (reader.waiting_count, reader.refused) == (2, 1)
     assert reader.receive(broadcasts[0]) == [broadcasts[0]]
     assert reader.receive(broadcasts[1]) == broadcasts[1:]
 

@@ -49,7 +49,7 @@ def test_overlay_stays_symmetric_and_connected_after_30_percent_of_peers_die(see
     assert (world.count_one_sided_links(), world.count_components()) == (0, 1)
     author = next(iter(world.peers))
     seen = wave(world, author)
-    assert seen.reached_by(seen.duration_us) == seen.live_peers == SMALL - len(doomed)
+    assert seen.count_reached_by(seen.duration_us) == seen.live_peers == SMALL - len(doomed)
 
 
 @pytest.mark.slow
@@ -67,7 +67,7 @@ def test_broadcast_during_a_mass_failure_reaches_all_survivors(seed: int) -> Non
     world.publish(author)
     world.run(15 * SECOND)
     seen = recorder.finish("as they die")
-    assert seen.reached_by(seen.duration_us) == seen.live_peers
+    assert seen.count_reached_by(seen.duration_us) == seen.live_peers
     assert seen.grafted
     assert all(seen.reached[peer] == NEVER for peer in seen.dead)
 
@@ -93,7 +93,7 @@ def test_first_broadcast_builds_a_tree_that_serves_every_author(seed: int) -> No
     assert len(first.duplicates_us) > first.delivery_count
     for number in (0, 17, 60, 111):
         seen = wave(world, PeerId(f"p{number:04}"))
-        assert seen.reached_by(seen.duration_us) == SMALL
+        assert seen.count_reached_by(seen.duration_us) == SMALL
         assert len(seen.duplicates_us) < 0.3 * seen.delivery_count
         assert seen.parent.count(NOBODY) == 1
         assert seen.most_sent <= 6
@@ -128,13 +128,13 @@ def test_broadcast_traces_are_determined_by_the_seed() -> None:
 
 def test_broadcast_trace_has_consistent_counts() -> None:
     flood, calm, disaster, after = record_broadcast_traces(4, 60)
-    assert calm.reached_by(NEVER) == 0
-    assert calm.reached_by(0) == 1
-    assert calm.reached_by(calm.duration_us) == calm.live_peers == 60
+    assert calm.count_reached_by(NEVER) == 0
+    assert calm.count_reached_by(0) == 1
+    assert calm.count_reached_by(calm.duration_us) == calm.live_peers == 60
     assert len(flood.duplicates_us) > 2 * len(calm.duplicates_us)
     assert disaster.tree == calm.parent
     assert after.live_peers == 42
-    hops = calm.hops()
+    hops = calm.hops_per_peer()
     assert hops[calm.source] == 0
     assert all(hops[peer] == hops[calm.parent[peer]] + 1 for peer in range(60) if hops[peer])
 

@@ -27,7 +27,11 @@ from cluster.experiments.pairs.model import (
     check,
     run_experiment,
 )
-from cluster.experiments.pairs.overload import least_squares_slope, run_one_queue, run_three_queues
+from cluster.experiments.pairs.overload import (
+    least_squares_slope,
+    run_pipeline_experiment,
+    run_queue_experiment,
+)
 from cluster.experiments.pairs.placement import compare_modulo_and_ring
 from cluster.rooms.quiz import BEHAVIOURS
 from tui.cli.text.compare import experiments_json, format_experiment
@@ -144,7 +148,7 @@ def test_timeout_failover_has_two_masters_and_loses_writes_unlike_majority() -> 
 
 @pytest.mark.slow
 def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> None:
-    outcome = judged(run_one_queue(PairRun(SEED), duration_us=3 * SECOND))
+    outcome = judged(run_queue_experiment(PairRun(SEED), duration_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
     assert right > 15  # One process serves a fifth of the arriving requests.
@@ -160,7 +164,7 @@ def test_the_slope_of_a_line_is_found() -> None:
 
 @pytest.mark.slow
 def test_backpressure_bounds_pipeline_queues_and_latency() -> None:
-    outcome = judged(run_three_queues(PairRun(SEED), duration_us=2 * SECOND))
+    outcome = judged(run_pipeline_experiment(PairRun(SEED), duration_us=2 * SECOND))
     wrong, right = values(outcome, "longest-queue")
     assert wrong > 20 * right > 0
     wrong, right = values(outcome, "oldest")

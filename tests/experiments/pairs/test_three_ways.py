@@ -45,10 +45,10 @@ def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> Non
         scores = [0] * TEAMS
         for answer in (answer for mine in random_answers(seed) for answer in mine):
             scores[answer.team] += answer.points
-        assert told.last.board.scores == tuple(scores), f"seed {seed}"
-        assert told.last.board.total == told.submitted == sum(scores)
+        assert told.final_state.board.scores == tuple(scores), f"seed {seed}"
+        assert told.final_state.board.total == told.submitted == sum(scores)
         assert (told.answers, told.reads) == (PLAYERS * ANSWERS, SPECTATOR_READS)
-        assert told.last.torn == 0
+        assert told.final_state.torn == 0
 
 
 def test_unsynchronized_room_loses_updates_on_every_seed() -> None:
@@ -70,7 +70,9 @@ def test_each_concurrency_model_waits_in_its_expected_place() -> None:
     assert channels.max_blocked_tasks == PLAYERS + 1, "at some moment everybody stands at the door"
     assert actor.max_blocked_tasks == 1, "only who asks waits for a reply"
     assert memory.max_blocked_tasks == 0
-    assert memory.last.retries > 0 == actor.last.retries == channels.last.retries
+    assert (
+        memory.final_state.retries > 0 == actor.final_state.retries == channels.final_state.retries
+    )
 
 
 def test_transaction_commits_only_without_conflicts() -> None:

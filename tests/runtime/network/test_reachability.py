@@ -31,9 +31,9 @@ def replay(events: str) -> list[str]:
             case "failure":
                 paths.record_tcp_failure(PEER, "timeout", now)
             case "stall":
-                paths.write_stalled(PEER, 1_448, now - 1, now)
+                paths.record_stalled_write(PEER, 1_448, now - 1, now)
             case "same-stall":
-                paths.write_stalled(PEER, 1_448, 0, now)
+                paths.record_stalled_write(PEER, 1_448, 0, now)
             case "large" | "small":
                 paths.record_delivered_write(PEER, 1_448 if event == "large" else 600)
             case _:

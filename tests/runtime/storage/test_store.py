@@ -21,7 +21,7 @@ from cluster.runtime.storage.datadir import StoreError, can_file_grow, describe_
 from cluster.runtime.storage.health import DiskHealth
 from cluster.runtime.storage.store import Later, Store, WriteBatch
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, Sibling, Versions, position
+from cluster.values.versions import Record, Sibling, Versions, scan_position
 from tests.runtime.failures import raises_kind
 from tests.runtime.soon import soon
 
@@ -653,7 +653,7 @@ async def test_leaves_of_a_partition_concatenate_to_its_scan(disk: Disk) -> None
     await disk.write(1, *(put(key) for key in keys[:150]))
     disk.store.persist(2, tuple(put(key) for key in keys[150:]))
     whole = [key for key, _ in disk.store.scan(3, b"", 1 << 20)]
-    assert whole == sorted(keys, key=position)
+    assert whole == sorted(keys, key=scan_position)
     leaves = [[key for key, _ in disk.store.leaf(3, leaf, 8, b"", 1 << 20)] for leaf in range(8)]
     assert [key for leaf in leaves for key in leaf] == whole
     first = leaves[5][0]

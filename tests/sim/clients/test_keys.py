@@ -47,7 +47,7 @@ def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:
     clients.send_request("n1", op, request, clients.give_up)
     world.run(world.now + CLIENT_TIMEOUT_US + 100 * MS)
     gave_up = op.ended
-    assert (op.outcome, op.possible) == ("maybe", True)
+    assert (op.outcome, op.may_have_applied) == ("maybe", True)
     world.resume("n1")
     assert world.until(lambda: op.outcome == "ok", 10 * SECOND)
     assert (op.node, op.ended, op.gave_up_at) == ("n1", world.now, gave_up)

@@ -401,7 +401,7 @@ def serve_a_missing_key() -> InvariantBrokenError:
     judge = OwnerHasDataInvariant(judged(made, history))
     node = made.hosts[N1].node
     assert node is not None
-    changed = fact(RingChanged(node.placement.table(), 0, 0))
+    changed = fact(RingChanged(node.placement.ring_table(), 0, 0))
     error = finds("readable", lambda: judge.on_fact(changed))
     partition = partition_of(RAW, DEMO.ring.partitions)
     record = Record(held(sibling(op.value.encode())))

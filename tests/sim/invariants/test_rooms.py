@@ -45,7 +45,7 @@ def test_replies_without_a_checkpoint_are_detected(
     def carefree(self: RoomProcess) -> bool:
         return not self.stored
 
-    monkeypatch.setattr(RoomProcess, "dirty", property(carefree))
+    monkeypatch.setattr(RoomProcess, "has_unsaved_changes", property(carefree))
     assert first_broken("kills") == "scores"
 
 

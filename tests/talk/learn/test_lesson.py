@@ -55,12 +55,12 @@ def test_going_back_neither_repeats_an_action_nor_changes_an_answer() -> None:
     state.end_action(StepOutcome())
     assert state.go_to_next_page()
     assert state.next_action == "choose"
-    state.choose(1)
+    state.select_adjacent_answer(1)
     state.begin_action()
     state.end_action(StepOutcome())
     for _ in range(5):
-        state.back()
-        state.choose(1)
+        state.go_back()
+        state.select_adjacent_answer(1)
     assert (state.shown, state.current, state.next_action) == (0, 1, "reveal")
     assert [state.go_to_next_page() for _ in range(4)] == [False, False, False, True]
     assert (state.choices, state.next_action, state.is_complete) == ({1: 0}, "finish", True)

@@ -134,7 +134,7 @@ class PresentedTalk:
     async def pass_time(self, us: int = TICK_US) -> None:
         """Advance both clocks, tick by tick."""
         for _ in range(max(1, us // TICK_US)):
-            await self.performance.settled()
+            await self.performance.wait_until_idle()
             await self.backend.pass_time(TICK_US)
             self.now_s += TICK_US / SECOND
             self.performance.tick()

@@ -58,7 +58,7 @@ async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     app = StageApp(performance, StageOptions(), {}, lambda: seconds[0])
     try:
         performance.go_to_slide(place)
-        await performance.settled()
+        await performance.wait_until_idle()
         await backend.pass_time(60 * SECOND)
         performance.tick()
         assert backend.stands == "kill n2"

@@ -70,7 +70,7 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
     hurried.go_to_slide(2)
     await turns(hurried)
     backend.open.set()
-    await hurried.settled()
+    await hurried.wait_until_idle()
     assert backend.most == 1, "two clusters were made at once"
     assert backend.made == [1, 3], "the second slide was already left"
     assert not hurried.director.preparing
@@ -91,7 +91,7 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
     )
     backend.open.set()
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     backend.open.clear()
     told.step_forward()
     await turns(told)
@@ -99,7 +99,7 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
     await turns(told)
     assert backend.making == 0, "preparation waits for the running action"
     backend.open.set()
-    await told.settled()
+    await told.wait_until_idle()
     assert backend.most == 1
     assert told.director.slide.number == 2
     assert told.director.runs == []
@@ -114,7 +114,7 @@ async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     )
     backend.open.set()
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     backend.open.clear()
     told.step_forward()
     await turns(told)
@@ -123,7 +123,7 @@ async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     await turns(told)
     assert backend.doing == 0
     backend.open.set()
-    await told.settled()
+    await told.wait_until_idle()
     assert told.director.slide.number == 2
     await told.stop()
 
@@ -146,7 +146,7 @@ async def test_action_of_the_previous_slide_does_not_complete_a_current_one() ->
     assert again.director.runs[0].at == 0
     backend.trouble = TalkBackendError("no")
     backend.open.set()
-    await again.settled()
+    await again.wait_until_idle()
     assert again.director.runs[0].state == "failed"
     await again.stop()
 
@@ -158,14 +158,14 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
     backend.trouble = error
     told = Performance(deck(slide(1, need=THREE), slide(2, cue(Act("heal"))), slide(3)), backend)
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     assert str(error) in told.director.notice
     assert str(error) in told.fallback
     told.step_forward()
     for _ in range(2):  # The first press retries the cluster, and the second retries the action.
-        await told.settled()
+        await told.wait_until_idle()
         told.tick()
-    await told.settled()
+    await told.wait_until_idle()
     assert told.director.runs[0].state == "failed"
     assert str(error) in told.director.notice
     told.step_forward()
@@ -182,9 +182,9 @@ async def test_progress_count_updates_one_line() -> None:
 
     told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
-    await told.settled()
+    await told.wait_until_idle()
     assert told.progress_messages == ["n4 joins", "n5 joins", "1,000 keys written"]
     await told.stop()
 
@@ -194,11 +194,11 @@ async def test_a_new_cluster_begins_with_an_empty_view() -> None:
         deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
     )
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     assert len(told.view.nodes) == 3
     told.step_forward()
-    await told.settled()
+    await told.wait_until_idle()
     assert sorted(told.view.nodes) == ["n1", "n2"]
     assert told.renewed == 2
     await told.stop()
@@ -222,7 +222,7 @@ async def test_transient_state_during_an_action_is_observed() -> None:
     told = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
     told.go_to_slide(0)
     for _ in range(2_000):
-        await told.settled()
+        await told.wait_until_idle()
         told.tick()
         if not told.is_busy and told.director.wait_reason() == "end":
             break
@@ -253,9 +253,9 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
     )
     told = Performance(Deck("", (whole,)), Slow(1), unattended=True)
     told.go_to_slide(0)
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     assert told.claim_results[0].state == "held"
     await told.stop()

@@ -46,11 +46,11 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
     told = Performance(DECK, backend)
     told.recording = open_recording(path, DECK, real_time=False)
     told.go_to_slide(1)
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     told.step_forward()
     told.step_forward()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     assert told.director.runs[0].at == 1
     return told
@@ -59,7 +59,7 @@ async def on(path: Path, backend: SimulatedBackend) -> Performance:
 async def play(told: Performance, us: int) -> None:
     """Advance the clock of the running talk."""
     for _ in range(us // (50 * MS)):
-        await told.settled()
+        await told.wait_until_idle()
         await told.backend.pass_time(50 * MS)
         told.tick()
 
@@ -78,7 +78,7 @@ async def test_recording_resumes_at_the_current_position(path: Path) -> None:
     await play(told, 20 * SECOND)
     assert told.director.runs[0].state == "done"
     told.step_forward()
-    await told.settled()
+    await told.wait_until_idle()
     assert told.director.slide.number == 3
     assert told.shown[-1].slide_index == 1
     assert [j.state for j in told.shown[-1].results] == ["held", "held", "held"]
@@ -96,11 +96,11 @@ async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path)
     for _ in range(2):
         told.step_forward()
     told.restart_slide()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     for _ in range(2):
         told.step_forward()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     assert told.toggle_recorded_playback()
     assert told.toggle_recorded_playback(), "and back again"
@@ -114,11 +114,11 @@ async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> Non
     told = Performance(read(text), Lame(1))
     told.recording = open_recording(path, told.deck, real_time=False)
     told.go_to_slide(1)
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     told.step_forward()
     told.step_forward()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     await play(told, 5 * SECOND + 100 * MS)
     assert not told.backend.makes
@@ -133,7 +133,7 @@ async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> N
     told = await on(path, SimulatedBackend(3))
     told.toggle_recorded_playback()
     told.toggle_recorded_playback()
-    await told.settled()
+    await told.wait_until_idle()
     told.tick()
     assert (told.backend.makes, told.backend.simulated) == (True, True)
     assert told.director.step == 0
@@ -150,7 +150,7 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
     told = Performance(DECK, Broken(1))
     told.recording = open_recording(path, DECK, real_time=False)
     told.go_to_slide(1)
-    await told.settled()
+    await told.wait_until_idle()
     assert not told.backend.makes
     told.tick()
     assert len(told.view.nodes) == 3

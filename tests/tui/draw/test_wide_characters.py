@@ -12,7 +12,7 @@ from cluster.values.members import NodeId
 from tests.tui.draw.every_screen import SCREENS, SIZES, paint, scenes
 from tui.draw.frame import Frame
 from tui.draw.panel import fit
-from tui.draw.svg import runs
+from tui.draw.svg import text_runs
 from tui.draw.themes import Theme
 from tui.line_editor import TypedLine
 from tui.screens.chrome.prompt import paint_input
@@ -60,7 +60,9 @@ def test_row_keeps_the_width_of_the_frame() -> None:
 def test_svg_places_text_in_its_cells() -> None:
     frame = Frame(12, 1)
     frame.text(0, 0, f"a日本{ACCENTED} b  |")
-    placed = [(run.x, run.cells, run.text) for run in runs(frame, 0, Theme("truecolor", "dark"))]
+    placed = [
+        (run.x, run.cells, run.text) for run in text_runs(frame, 0, Theme("truecolor", "dark"))
+    ]
     assert placed == [(0, 1, "a"), (1, 4, "日本"), (5, 3, f"{ACCENTED} b"), (10, 1, "|")]
 
 

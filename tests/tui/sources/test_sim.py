@@ -17,7 +17,7 @@ from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.options import DashboardOptions
-from tui.keys import KEYS, offered
+from tui.keys import KEYS, is_available
 from tui.sources.simulated import SimSource
 
 
@@ -87,7 +87,7 @@ async def test_resume_and_fault_keys_are_ignored_during_a_rewind() -> None:
         back = app.scene(source.now)
         assert back.simulated is not None
         assert back.simulated.rewind_progress == 0, "nothing is played again yet"
-        shown_by = {key.action for key in KEYS if offered(key, back)}
+        shown_by = {key.action for key in KEYS if is_available(key, back)}
         assert not shown_by & {key.action for key in KEYS if key.fault or key.present}
         for action in (key.action for key in KEYS if key.present):
             assert source.press(action, source.now) == STILL_REWINDING

@@ -214,11 +214,11 @@ def _duration_us(args: argparse.Namespace) -> int:
     """Return the value of `--for` in microseconds. Without the option, return 0, which selects each
     fault schedule's default duration.
     """
-    from cluster.experiments.compare.schedules import plan
+    from cluster.experiments.compare.schedules import plan_fault_schedule
 
     lasting_us = int((args.lasting or 0) * 1_000_000)
     try:
-        plan("kill-one", args.seed, lasting_us)
+        plan_fault_schedule("kill-one", args.seed, lasting_us)
     except ValueError as error:
         raise CommandError(str(error), EXIT_USAGE) from error
     return lasting_us

@@ -187,7 +187,7 @@ def _export_time(
     """Convert the `--at` option to a timestamp in the recording. Without the option, use the first
     marked event. If no event is marked, use the first frame.
     """
-    from tui.commands import InvalidCommandError, moment_before, parse_second_of_day
+    from tui.commands import InvalidCommandError, latest_time_of_day_us, parse_second_of_day
     from tui.recording.timeline import is_drawable
 
     if at_option is None:
@@ -197,7 +197,7 @@ def _export_time(
         return max(first, mark - LEAD_US) if animated else mark
     try:
         at = (
-            moment_before(parse_second_of_day(at_option), recording.end_us, zone_us)
+            latest_time_of_day_us(parse_second_of_day(at_option), recording.end_us, zone_us)
             if ":" in at_option
             else recording.begin_us + round(_parse_offset_s(at_option) * 1e6)
         )

@@ -20,7 +20,7 @@ from tui.cli.manual_pages import (
     resolve_page_link,
 )
 from tui.cli.output import say
-from tui.cli.parser import Commands, closest
+from tui.cli.parser import Commands, suggest_closest
 from tui.cli.text.help_layout import format_entry, wrap_to_terminal
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 
@@ -161,7 +161,7 @@ def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:
     if term is None:
         similar = suggest(word)
         advice = (
-            closest(word, (*similar, *other_topics))
+            suggest_closest(word, (*similar, *other_topics))
             or (f"did you mean {similar[0]}?" if similar else "")
             or f"`{prog} help` lists all topics"
         )

@@ -122,7 +122,7 @@ def build_crdt_update_body(args: argparse.Namespace) -> bytes:
         if args.field is not None or args.field_type is not None:
             message = f"--field and --field-type apply only to maps, not to a {args.type}"
             raise CommandError(message, EXIT_USAGE)
-        return json.dumps(_change_of(TYPES[args.type].takes, f"a {args.type}", args)).encode()
+        return json.dumps(_build_change(TYPES[args.type].takes, f"a {args.type}", args)).encode()
     if not args.field:
         message = (
             "updating a map requires --field NAME. To remove a field, use --field NAME --remove."
@@ -133,10 +133,10 @@ def build_crdt_update_body(args: argparse.Namespace) -> bytes:
     kind = args.field_type or "counter"
     body = {"field": args.field, "type": kind}
     target = f"a {kind} field (see --field-type)"
-    return json.dumps({**body, **_change_of(TYPES[kind].takes, target, args)}).encode()
+    return json.dumps({**body, **_build_change(TYPES[kind].takes, target, args)}).encode()
 
 
-def _change_of(
+def _build_change(
     argument_kind: ChangeArgument, target: str, args: argparse.Namespace
 ) -> dict[str, object]:
     match argument_kind:

@@ -97,10 +97,10 @@ async def _record(
                 if polls % POLLS_PER_UPDATE == 0 and recorder.file_status in LOST:
                     break  # The file is gone, so further writes would be lost.
                 if is_terminal and polls % POLLS_PER_UPDATE == 0:
-                    print(f"\r{progress(recorder, now_us())}\x1b[K", end="", file=sys.stderr)
+                    print(f"\r{format_progress(recorder, now_us())}\x1b[K", end="", file=sys.stderr)
                     sys.stderr.flush()
                 elif not is_terminal and polls % (LINE_S * 10) == 0:
-                    warn(progress(recorder, now_us()))
+                    warn(format_progress(recorder, now_us()))
                 if duration_s is not None and now_us() - started_at >= duration_s * 1e6:
                     break
         finally:
@@ -116,7 +116,7 @@ async def _record(
             f"nothing was recorded, because no node at {address} sent its state; check the cluster with `{prog} status`",
             EXIT_FAILURE,
         )
-    say(f"{path}: {progress(recorder, now_us())}")
+    say(f"{path}: {format_progress(recorder, now_us())}")
     if recorder.file_status == "moved":
         say(
             f"The recording is complete, but its file was moved. To view the recording, run: {prog} replay NEW_PATH"
@@ -138,7 +138,7 @@ def _describe_lost_recording(recorder: Recorder) -> str:
     return f"{message}, except for any that the replacement contains. Record to a new file."
 
 
-def progress(recorder: Recorder, now: int) -> str:
+def format_progress(recorder: Recorder, now: int) -> str:
     """Format the duration, event count and size of a recording."""
     bytes_per_event = recorder.bytes_written / max(1, recorder.facts)
     nodes = len(recorder.view.nodes)

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from tui.cli.argument_types import (
     parse_output_directory,
     parse_seconds,
-    whole_number,
+    parse_whole_number,
     writable_file,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
@@ -230,14 +230,14 @@ def parse_seed_range(text: str) -> range:
 def parse_cluster_size(text: str) -> int:
     """Parse the number of simulated nodes."""
     least, most = NODES
-    return whole_number(
+    return parse_whole_number(
         text, least, most, "number of nodes", f"a whole number from {least} to {most}"
     )
 
 
 def parse_room_count(text: str) -> int:
     """Parse the number of simulated rooms."""
-    return whole_number(text, 0, ROOMS_MAX, "number of rooms", f"between 0 and {ROOMS_MAX:,}")
+    return parse_whole_number(text, 0, ROOMS_MAX, "number of rooms", f"between 0 and {ROOMS_MAX:,}")
 
 
 def parse_speed(text: str) -> float:
@@ -249,7 +249,7 @@ def parse_speed(text: str) -> float:
 
 def parse_worker_count(text: str) -> int:
     """Parse the number of worker processes."""
-    return whole_number(text, 1, 256, "number of processes", "between 1 and 256")
+    return parse_whole_number(text, 1, 256, "number of processes", "between 1 and 256")
 
 
 def parse_episode_numbers(text: str) -> tuple[int, ...]:

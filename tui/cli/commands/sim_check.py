@@ -40,9 +40,9 @@ from tui.cli.commands.sim import OutputFiles
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
 from tui.cli.output import show, warn
 from tui.cli.text.sim_check import (
-    command,
     failure_reason,
     format_run_difference,
+    reproduction_command,
     summary_line,
     trace_lines,
     trial_document,
@@ -58,7 +58,7 @@ FACTS_MAX: Final = 40_000
 """Maximum number of send and receive events in a trace. A longer trace keeps the latest events."""
 
 
-def _save(file: Path, text: str) -> None:
+def _write_text_file(file: Path, text: str) -> None:
     try:
         overwrite_text_file(file, text)
     except OSError as error:
@@ -73,7 +73,7 @@ def write_elle_histories(folder: str, simulation: Trial) -> list[str]:
     directory.mkdir(parents=True, exist_ok=True)
     lines: list[str] = []
     for export in export_elle_files(jepsen_history(simulation.history)):
-        _save(directory / export.name, export.text)
+        _write_text_file(directory / export.name, export.text)
         omitted = (
             f", {export.left_out:,} omitted because the model cannot express them"
             if export.left_out
@@ -108,7 +108,7 @@ def write_shiviz_trace(path: str, options: WorldOptions) -> list[str]:
 
     rerun.world.watchers.append(on_fact)
     rerun.run()
-    _save(Path(path), format_shiviz_log(facts))
+    _write_text_file(Path(path), format_shiviz_log(facts))
     return [f"{path}: {len(facts):,} send and receive events for ShiViz"]
 
 
@@ -172,7 +172,7 @@ def check_seed(
     """Simulate one seed and check its invariants. Return whether all checks passed."""
     options = options_of(spec)
     _check_episode_numbers(options)
-    output.print_lines(*options.lines(), f"{len(generate_faults(options))} fault episodes")
+    output.print_lines(*options.format_lines(), f"{len(generate_faults(options))} fault episodes")
     worker = start_trial_worker(HASH_SEEDS[0]) if check_determinism else None
     try:
         if worker is not None:
@@ -203,7 +203,9 @@ def check_seed(
     if files.shiviz:
         output.print_lines(*write_shiviz_trace(files.shiviz, options))
     if difference is not None:
-        output.print_lines(*format_run_difference(difference, command(output.prog, spec)))
+        output.print_lines(
+            *format_run_difference(difference, reproduction_command(output.prog, spec))
+        )
     shortest = (spec, result)
     if result.broken is not None:
         shortest = _report_failure(output, spec, result, shrink=shrink)
@@ -231,7 +233,7 @@ def _check_episode_numbers(options: WorldOptions) -> None:
 
 def _write_history(path: str, simulation: Trial) -> None:
     rows = history_rows(simulation.history)
-    _save(Path(path), "".join(json.dumps(row) + "\n" for row in rows))
+    _write_text_file(Path(path), "".join(json.dumps(row) + "\n" for row in rows))
 
 
 # --- Invariant violations ------------------------------------------------------------------------
@@ -256,7 +258,9 @@ def _report_failure(
         spec, result = search.search()
         spec = replace(spec, nodes=result.options.nodes, rooms=result.options.rooms.count)
         output.print_lines("", f"shortest failing run found in {search.tries} attempts:")
-    output.print_lines(*trace_lines(result), "", f"to reproduce: {command(output.prog, spec)}")
+    output.print_lines(
+        *trace_lines(result), "", f"to reproduce: {reproduction_command(output.prog, spec)}"
+    )
     return spec, result
 
 
@@ -292,7 +296,7 @@ def check_seeds(
                 messages += answer.result.messages
                 virtual += answer.result.virtual_us
                 if (reason := failure_reason(answer, difference)) is not None:
-                    command_line = command(output.prog, order)
+                    command_line = reproduction_command(output.prog, order)
                     failures.append({"seed": order.seed, "why": reason, "command": command_line})
                     output.print_lines(f"seed {order.seed} failed ({reason})", f"  {command_line}")
                 output.progress(f"{done} of {len(specs)} seeds, {len(failures)} failed")

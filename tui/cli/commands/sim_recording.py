@@ -72,7 +72,7 @@ def record_simulation(
     """Run a simulation and record its events in `path`. Print each injected fault with its time."""
     from cluster.sim.interactive.session import WatchSession as Session
     from cluster.sim.simulator import START
-    from tui.cli.commands.record import creation_error, progress, write_error
+    from tui.cli.commands.record import creation_error, format_progress, write_error
     from tui.recording.writer import Recorder as Writing
 
     faults = [
@@ -96,12 +96,12 @@ def record_simulation(
         raise write_error(path, recorder, error, prog) from None
     except KeyboardInterrupt:
         if recorder.facts_written:
-            summary = progress(recorder, recorder.view.at)
+            summary = format_progress(recorder, recorder.view.at)
             say(f"{path}: {summary}; interrupted before the end of the simulation")
         elif recorder.file_status == "":
             path.unlink(missing_ok=True)
         raise
-    say(f"{path}: {progress(recorder, world.now)}, seed {setup.seed}")
+    say(f"{path}: {format_progress(recorder, world.now)}, seed {setup.seed}")
     export_s = min(20, duration_us // 1_000_000)
     quoted_path = shlex.quote(str(path))
     page_path = shlex.quote(str(path.with_suffix(".html")))

@@ -74,7 +74,11 @@ def comparison_text(comparison: Comparison, width: int) -> list[str]:
     beside = available >= CHART_WIDTH_RANGE[0]
     cells = min(available if beside else width - INDENT - NAME, CHART_WIDTH_RANGE[1])
     table = [
-        ("", _axis(comparison, cells), _format_row(COLUMN_HEADINGS, columns, side_by_side=beside))
+        (
+            "",
+            _format_time_axis(comparison, cells),
+            _format_row(COLUMN_HEADINGS, columns, side_by_side=beside),
+        )
     ]
     table += [
         (
@@ -125,9 +129,9 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
     if measures.unread:
         lost += f" +{measures.unread:,}?"
     return (
-        share(measures.total),
-        share(result.during),
-        format_duration(measures.longest_outage.us),
+        format_success_rate(measures.total),
+        format_success_rate(result.during),
+        format_duration(measures.longest_outage.duration_us),
         lost,
         f"{measures.stale_count:,}",
         format_duration(measures.dual_master_us) if result.reigns else "-",
@@ -136,8 +140,8 @@ def _metric_cells(result: ArchitectureResult) -> tuple[str, ...]:
     )
 
 
-def share(bucket: OutcomeCounts) -> str:
-    return "-" if bucket.share is None else percent(bucket.share)
+def format_success_rate(bucket: OutcomeCounts) -> str:
+    return "-" if bucket.success_rate is None else percent(bucket.success_rate)
 
 
 def availability_chart(buckets: tuple[OutcomeCounts, ...], duration_us: int, width: int) -> str:
@@ -160,7 +164,7 @@ def _availability_glyph(attempted: int, ok: int) -> str:
     return LEVELS[-1 if ok == attempted else level]
 
 
-def _axis(comparison: Comparison, width: int) -> str:
+def _format_time_axis(comparison: Comparison, width: int) -> str:
     """Return the time axis, with ▼ where a fault starts and ▲ where it ends."""
     axis = [" "] * width
     for mark in comparison.marks:
@@ -213,7 +217,7 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "verdict": row.verdict,
         "answered": _outcome_counts_json(measures.total),
         "answered_meanwhile": _outcome_counts_json(row.during),
-        "longest_outage_s": outage.us / SECOND,
+        "longest_outage_s": outage.duration_us / SECOND,
         "longest_outage_began_s": outage.began / SECOND,
         "writes_acknowledged": measures.acknowledged,
         "writes_lost": measures.lost_count,
@@ -246,13 +250,14 @@ def _architecture_json(row: ArchitectureResult) -> dict[str, Any]:
         "settled_s": None if row.settled_us is None else row.settled_us / SECOND,
         "messages": row.messages,
         "availability": [
-            None if bucket.share is None else round(bucket.share, 4) for bucket in row.strip
+            None if bucket.success_rate is None else round(bucket.success_rate, 4)
+            for bucket in row.strip
         ],
     }
 
 
 def _outcome_counts_json(bucket: OutcomeCounts) -> dict[str, Any]:
-    success_rate = bucket.share
+    success_rate = bucket.success_rate
     return {
         "tried": bucket.attempted_count,
         "ok": bucket.ok,

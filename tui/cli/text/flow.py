@@ -127,13 +127,13 @@ class PipelineWatch:
         lines: list[str] = []
         for flow in running:
             lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_state_suffix(flow)}")
-            lines += [self._stage(flow, stage, elapsed_us) for stage in flow["stages"]]
+            lines += [self._format_stage(flow, stage, elapsed_us) for stage in flow["stages"]]
         return [*self._unreachable_lines(report), *lines]
 
     def _unreachable_lines(self, document: dict[str, Any]) -> list[str]:
         return [f"{node} is not responding." for node in document["silent"]]
 
-    def _stage(self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int) -> str:
+    def _format_stage(self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int) -> str:
         row, key = stage["now"], (flow["name"], stage["name"])
         queues = self._queues.setdefault(key, [])
         queues.append(None if row is None else row["queue"])

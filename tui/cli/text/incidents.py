@@ -114,7 +114,8 @@ def incidents(records: FailureHistory, now: int) -> IncidentsDocument:
     view = fold(ClusterView(), [f for f in records.facts if isinstance(f.payload, SnapshotTaken)])
     secret = find_secret_mismatch(view, agreement(view, now), now)
     documents = [
-        _incident(incident, now) for incident in sorted(log.incidents, key=lambda i: i.began)
+        _incident_document(incident, now)
+        for incident in sorted(log.incidents, key=lambda i: i.began)
     ]
     return IncidentsDocument(
         at=now,
@@ -127,7 +128,7 @@ def incidents(records: FailureHistory, now: int) -> IncidentsDocument:
     )
 
 
-def _incident(incident: Incident, now: int) -> IncidentDocument:
+def _incident_document(incident: Incident, now: int) -> IncidentDocument:
     return IncidentDocument(
         subject=incident.subject,
         epoch=incident.epoch,
@@ -180,7 +181,7 @@ def incidents_text(document: IncidentsDocument) -> list[str]:
     """
     lines = [document.cause, ""] if document.cause else []
     for incident in document.incidents:
-        lines += [f"{clock(incident.began)}  {incident.summary}", *_rows(incident), ""]
+        lines += [f"{clock(incident.began)}  {incident.summary}", *_timeline_rows(incident), ""]
     if not document.incidents:
         lines.append("No incidents recorded.")
     elif document.open:
@@ -200,7 +201,7 @@ def incidents_text(document: IncidentsDocument) -> list[str]:
     return lines
 
 
-def _rows(incident: IncidentDocument) -> list[str]:
+def _timeline_rows(incident: IncidentDocument) -> list[str]:
     """Format the stages and milestones in chronological order, followed by the stages that haven't
     started.
     """

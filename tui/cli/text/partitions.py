@@ -69,8 +69,10 @@ def plan_document(plan: RingPlan) -> Any:
 
 def plan_text(plan: RingPlan) -> list[str]:
     """Format a plan as one row per node, followed by totals and warnings."""
-    changes = [f"{joined(plan.joins)} {_verb(plan.joins, 'join')}"] if plan.joins else []
-    changes += [f"{joined(plan.drains)} {_verb(plan.drains, 'drain')}"] if plan.drains else []
+    changes = [f"{joined(plan.joins)} {_conjugate_verb(plan.joins, 'join')}"] if plan.joins else []
+    changes += (
+        [f"{joined(plan.drains)} {_conjugate_verb(plan.drains, 'drain')}"] if plan.drains else []
+    )
     rows = [["", "replicas", "after", "added", "removed", "keys to receive"]]
     for share in plan.shares:
         keys = "unknown" if share.keys is None else f"{share.keys:,}"
@@ -98,7 +100,7 @@ def plan_text(plan: RingPlan) -> list[str]:
     return lines
 
 
-def _verb(subjects: tuple[NodeId, ...], verb: str) -> str:
+def _conjugate_verb(subjects: tuple[NodeId, ...], verb: str) -> str:
     return verb + ("s" if len(subjects) == 1 else "")
 
 
@@ -248,14 +250,16 @@ def transfers_text(node_transfers: list[dict[str, Any]]) -> list[str]:
             parts.append("receiving data from nodes that no longer own partitions")
         lines.append(f"{entry['node']}  {'; '.join(parts)}")
         lines += [
-            f"      {_row_text(row)}" for row in entry["transfers"] if row["state"] != "queued"
+            f"      {_format_transfer(row)}"
+            for row in entry["transfers"]
+            if row["state"] != "queued"
         ]
         if queued := sum(row["state"] == "queued" for row in entry["transfers"]):
             lines.append(f"      {counted(queued, 'partition')} queued for transfer")
     return lines
 
 
-def _row_text(row: dict[str, Any]) -> str:
+def _format_transfer(row: dict[str, Any]) -> str:
     text = f"partition {row['partition']}: "
     if row["state"] == "cancelled":
         return text + row["waiting_on"]

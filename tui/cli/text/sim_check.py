@@ -34,7 +34,7 @@ def summary_line(result: Result, elapsed_s: float) -> str:
     )
 
 
-def command(prog: str, order: TrialOrder) -> str:
+def reproduction_command(prog: str, order: TrialOrder) -> str:
     """Return the command line that reproduces a simulation."""
     nodes = f" --nodes {order.nodes}" if order.nodes is not None else ""
     rooms = f" --rooms {order.rooms}" if order.rooms is not None else ""
@@ -48,7 +48,7 @@ def command(prog: str, order: TrialOrder) -> str:
 def trace_lines(result: Result) -> list[str]:
     broken = result.broken
     assert broken is not None
-    lines = [f"  {line}" for line in result.options.lines()]
+    lines = [f"  {line}" for line in result.options.format_lines()]
     lines += [f"  {episode.line()}" for episode in result.episodes] or [
         "  the failure occurs without any fault episode"
     ]
@@ -88,7 +88,7 @@ def trial_document(
     return {
         "seed": result.options.seed,
         "fine": broken is None and difference is None,
-        "options": result.options.lines(),
+        "options": result.options.format_lines(),
         "episodes": [episode.line().strip() for episode in result.episodes],
         "virtual_s": result.virtual_us / SECOND,
         "seconds": round(elapsed_s, 3),
@@ -107,7 +107,7 @@ def trial_document(
         "shortest": None
         if broken is None
         else {
-            "command": command(prog, minimal_failure[0]),
+            "command": reproduction_command(prog, minimal_failure[0]),
             "episodes": [episode.line().strip() for episode in minimal_failure[1].episodes],
             "broken": _violation_document(minimal_failure[1].broken),
         },

@@ -116,7 +116,7 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     )
     frame = Frame(width, sum(heights))
     header, rest = Box(0, 0, width, frame.height).split_top(heights[0])
-    inner = paint_panel(frame, header, comparison.schedule, status=_origin(comparison))
+    inner = paint_panel(frame, header, comparison.schedule, status=_run_descriptions(comparison))
     for y, line in enumerate(about, inner.y):
         frame.text(inner.x, y, line)
     strips, results = rest.split_top(heights[1])
@@ -150,7 +150,7 @@ def _paint_schedule_row(
     frame: Frame, scene: Scene, box: Box, comparison: Comparison | None
 ) -> None:
     inner = paint_panel(
-        frame, box, "Fault schedule", status=_origin(comparison) if comparison else ()
+        frame, box, "Fault schedule", status=_run_descriptions(comparison) if comparison else ()
     )
     chosen = scene.compare.chosen
     spare = inner.width + 2 - sum(len(name) + 2 for name in SCHEDULES)
@@ -171,7 +171,7 @@ def _paint_schedule_list(frame: Frame, scene: Scene, box: Box) -> None:
         frame.hit(inner.x, y, inner.width, 2, name)
 
 
-def _origin(comparison: Comparison) -> tuple[str, ...]:
+def _run_descriptions(comparison: Comparison) -> tuple[str, ...]:
     """Return descriptions of how a comparison was run, from longest to shortest."""
     kind = "real processes" if comparison.real else "simulated"
     seed = f"seed {comparison.seed}"
@@ -256,7 +256,7 @@ def _paint_availability(
     names: tuple[ArchitectureName, ...],
 ) -> None:
     glyphs, state = SETS[scene.glyphs], scene.compare
-    status, role = _origin(comparison) if box.x else (), "muted"
+    status, role = _run_descriptions(comparison) if box.x else (), "muted"
     if state.playing == comparison.schedule:
         bar = glyphs.bar * 2 * state.rows_done + glyphs.ghost * 2 * (_COUNT - state.rows_done)
         status, role = (f"{bar} {state.rows_done} of {_COUNT} done",), "warn"
@@ -283,7 +283,9 @@ def _paint_availability(
         result, middle = results.get(name), y + step // 2
         frame.text(inner.x, middle, name, "title" if result else "muted", bold=result is not None)
         if result is not None:
-            _paint_strip(frame, scene, plot._replace(y=y, height=step), result, comparison)
+            _paint_availability_row(
+                frame, scene, plot._replace(y=y, height=step), result, comparison
+            )
         elif state.playing != comparison.schedule:
             frame.text(plot.x, middle, "not run", "muted")
         elif index == len(results):
@@ -329,7 +331,7 @@ def _mark_rows(scene: Scene, comparison: Comparison, width: int) -> list[StyledT
     return rows
 
 
-def _paint_strip(
+def _paint_availability_row(
     frame: Frame, scene: Scene, box: Box, result: ArchitectureResult, comparison: Comparison
 ) -> None:
     tried, succeeded = [0] * box.width, [0] * box.width
@@ -366,12 +368,12 @@ def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 def result_cells(row: ArchitectureResult) -> list[tuple[str, str]]:
     """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
     measures = row.measures
-    share = measures.total.share
+    share = measures.total.success_rate
     lost = f"{measures.lost_count:,}/{measures.acknowledged:,}"
     both = measures.dual_master_us
     return [
         ("–" if share is None else percent(share), "" if share and share > 0.99 else "warn"),
-        (format_duration(measures.longest_outage.us), ""),
+        (format_duration(measures.longest_outage.duration_us), ""),
         (lost, "bad" if measures.lost_count else ""),
         (f"{measures.stale_count:,}", "warn" if measures.stale_count else ""),
         (format_duration(both) if row.reigns else "–", "bad" if both else ""),

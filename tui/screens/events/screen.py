@@ -15,7 +15,7 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.panels.event_list import is_own, merged_event_rows, paint_rows
+from tui.screens.panels.event_list import merged_event_rows, paint_rows, user_injects_faults
 from tui.screens.panels.parts import filtered_lines, hidden
 from tui.screens.panels.stages import recent_incident
 from tui.status.state.system import engine_info
@@ -97,7 +97,10 @@ def _paint_log_lines(frame: Frame, scene: Scene, box: Box) -> None:
         status_role="warn" if missed else "muted",
         legend=[[(note, "notice")] for note in notes if note],
     )
-    rows = [EventRow((line,), (line_sentence(line, by_user=is_own(scene)),)) for line in shown]
+    rows = [
+        EventRow((line,), (line_sentence(line, by_user=user_injects_faults(scene)),))
+        for line in shown
+    ]
     incident = recent_incident(scene)
     origin = incident.began if incident is not None and box.width >= 100 else 0
     paint_rows(frame, scene, inner, rows, origin=origin, precise=box.width >= 70)

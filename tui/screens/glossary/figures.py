@@ -8,7 +8,7 @@ from typing import Final
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.screens.glossary.entry import Words
-from tui.status.details.node_detail import NOW_US, node_sentence, trend
+from tui.status.details.node_detail import NOW_US, metric_trend, node_sentence
 from tui.status.state.agreement import agreement, is_live
 from tui.status.state.coverage import (
     StateName,
@@ -20,7 +20,7 @@ from tui.status.state.coverage import (
 from tui.status.state.masters import architecture_of, leaders
 from tui.view.format import counted, duration, joined, latency, listed
 from tui.view.model import NodeView, Sample
-from tui.view.series import operations
+from tui.view.series import operations_per_second
 
 MOST: Final = 3
 """The most examples that a sentence lists."""
@@ -205,7 +205,7 @@ def describe_write_rate(scene: Scene) -> str:
 
 
 def describe_operation_rate(scene: Scene) -> str:
-    rates = [trend(node, scene.now, operations).now for node in live_nodes(scene)]
+    rates = [metric_trend(node, scene.now, operations_per_second).now for node in live_nodes(scene)]
     known = [rate for rate in rates if rate >= 0]
     return f"Now {sum(known):.0f} on all nodes together." if known else ""
 

@@ -27,7 +27,7 @@ from tui.status.details.key_detail import (
     compare_with_replicas,
     count_replaced_values,
     format_context,
-    history,
+    key_history,
     replica_summary,
     used_keys,
     value_text,
@@ -81,7 +81,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def _line(frame: Frame, box: Box, row: int, text: str, role: str = "", column: int = 0) -> None:
+def _paint_line(
+    frame: Frame, box: Box, row: int, text: str, role: str = "", column: int = 0
+) -> None:
     """Write one line of a panel, shortened to the panel's width."""
     if row < box.height and box.width - column > 1:
         frame.text(box.x + column, box.y + row, truncate_label(text, box.width - column), role)
@@ -101,7 +103,7 @@ def _paint_key_column(
 ) -> None:
     inner = paint_panel(frame, box, "Keys", subtitle="recently used")
     if not keys:
-        _line(frame, inner, 0, _empty_list_text(scene), "muted")
+        _paint_line(frame, inner, 0, _empty_list_text(scene), "muted")
     first = max(0, keys.index(selected) - inner.height + 1) if selected in keys else 0
     detailed = inner.width >= 50
     key_width = inner.width - (25 if detailed else 2)
@@ -123,7 +125,7 @@ def _paint_key_row(
     status = (f"{index + 1} of {len(keys)}",) if keys else ()
     inner = paint_panel(frame, box, "Keys", subtitle="recently used", status=status)
     if not keys:
-        _line(frame, inner, 0, _empty_list_text(scene), "muted")
+        _paint_line(frame, inner, 0, _empty_list_text(scene), "muted")
     x = inner.x
     for key in keys[max(0, index - 1) :] if inner.height else ():
         if x + min(text_width(key), 30) + 2 > inner.right:
@@ -170,7 +172,7 @@ def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspectio
     )
     inner = paint_panel(frame, box, title, status=_location_labels(location))
     for row, (text, role) in enumerate(notes):
-        _line(frame, inner, row, text, role)
+        _paint_line(frame, inner, row, text, role)
     _, table = inner.split_top(len(notes) + gap)
     if nodes:
         rows = [(copies.get(name, KeyCopy(name, 0)), name in owners) for name in nodes]
@@ -200,30 +202,34 @@ def _paint_table(
     if inspection.copies:
         headings += [(version_x, "version"), (vector_x, "version vector"), (value_x, "value")]
     for column, heading in headings:
-        _line(frame, box, 0, heading, "muted", column)
+        _paint_line(frame, box, 0, heading, "muted", column)
     for row, (copy, is_replica) in enumerate(rows[: max(0, box.height - 1)], start=1):
         if copy.node in scene.view.nodes:
             state = node_state(scene.view, copy.node, scene.now)
-            _line(frame, box, row, state.glyph(scene.glyphs), state.role)
+            _paint_line(frame, box, row, state.glyph(scene.glyphs), state.role)
         name = truncate_label(copy.node, role_x - 4)
-        _line(frame, box, row, name, "selection" if copy.node == scene.selected else "title", 2)
+        _paint_line(
+            frame, box, row, name, "selection" if copy.node == scene.selected else "title", 2
+        )
         if copy.node == scene.selected:
-            _line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
+            _paint_line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
         frame.hit(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
         role = ("replica", "") if is_replica else ("fallback", "warn")
-        _line(frame, box, row, *role, role_x)
+        _paint_line(frame, box, row, *role, role_x)
         if not inspection.copies:
             continue
-        _line(
+        _paint_line(
             frame, box, row, *_VERSIONS[compare_with_replicas(copy, inspection.copies)], version_x
         )
         if copy.held is None:
-            _line(frame, box, row, copy.error or "not queried yet", "faint", vector_x)
+            _paint_line(frame, box, row, copy.error or "not queried yet", "faint", vector_x)
             continue
         context = truncate_label(format_context(copy.held.context), value_x - vector_x - 1)
-        _line(frame, box, row, context, "", vector_x)
+        _paint_line(frame, box, row, context, "", vector_x)
         values = [value_text(sibling) for sibling in copy.held.siblings]
-        _line(frame, box, row, " | ".join(values) or "–", "warn" if values[1:] else "", value_x)
+        _paint_line(
+            frame, box, row, " | ".join(values) or "–", "warn" if values[1:] else "", value_x
+        )
 
 
 # --- the user's operation, the history and the reads ----------------------------------------------
@@ -240,7 +246,7 @@ def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Bo
     box, rest = area.split_top(len(lines) + 2)
     inner = paint_panel(frame, box, "Your last operation", status=(clock(scene, operation.at, 0),))
     for row, line in enumerate(lines):
-        _line(frame, inner, row, line, _OUTCOME_ROLES.get(operation.outcome, ""))
+        _paint_line(frame, inner, row, line, _OUTCOME_ROLES.get(operation.outcome, ""))
     return rest
 
 
@@ -248,7 +254,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
     if box.height < 3 or engine_info(scene.view) is not None:
         return
     events = (
-        history(inspection.copies, scene.view.trace, inspection.key, scene.now)
+        key_history(inspection.copies, scene.view.trace, inspection.key, scene.now)
         if inspection.key
         else []
     )
@@ -265,24 +271,26 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
         legend=[[("Only a sample of operations is traced.", "faint")]],
     )
     if not events:
-        _line(frame, inner, 0, "The recent trace has no operation on this key.", "muted")
+        _paint_line(frame, inner, 0, "The recent trace has no operation on this key.", "muted")
         if scene.writable and scene.takes_keys:
-            _line(frame, inner, 1, "Press w to write a key of your own.", "muted")
+            _paint_line(frame, inner, 1, "Press w to write a key of your own.", "muted")
     events = events[hidden:]
     text_x = 16 + max((len(event.dot or event.node) for event in events), default=0)
     for row, event in enumerate(events):
-        _line(frame, inner, row, clock(scene, event.at, 3), "faint")
-        _line(frame, inner, row, event.dot or event.node, "title", 14)
-        _line(frame, inner, row, event.text, "" if event.tone == "plain" else event.tone, text_x)
+        _paint_line(frame, inner, row, clock(scene, event.at, 3), "faint")
+        _paint_line(frame, inner, row, event.dot or event.node, "title", 14)
+        _paint_line(
+            frame, inner, row, event.text, "" if event.tone == "plain" else event.tone, text_x
+        )
 
 
 def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReadResult, ...]) -> None:
     subtitle = f"what a client gets now via {readings[0].through}"
     inner = paint_panel(frame, box, "Reads", subtitle=subtitle)
     for row, reading in enumerate(readings):
-        _line(frame, inner, row, f"R={reading.r}" if reading.r else "default quorum", "muted")
+        _paint_line(frame, inner, row, f"R={reading.r}" if reading.r else "default quorum", "muted")
         role = "" if reading.status in (200, 404) else "warn"
-        _line(frame, inner, row, _describe_read(reading), role, 16)
+        _paint_line(frame, inner, row, _describe_read(reading), role, 16)
 
 
 def _describe_read(reading: KeyReadResult) -> str:

@@ -16,7 +16,7 @@ from tui.status.state.agreement import agreement
 from tui.status.state.system import engine_info, reports
 from tui.view.format import age, counted, duration
 from tui.view.model import Disagreement, NodeView
-from tui.view.series import bucketed, fill_gaps, longest_gap
+from tui.view.series import bucket_points, fill_gaps, longest_report_gap
 from tui.view.text_width import text_width
 
 
@@ -85,8 +85,10 @@ def _paint_missed_changes(
     points = [
         (s.at, float(s.behind[node.name])) for s in scene.view.history if node.name in s.behind
     ]
-    gap = longest_gap([node], max(1, slots.span_us // slots.number))
-    series = fill_gaps(bucketed(points, scene.now, slots.span_us, slots.number, use_max=True), gap)
+    gap = longest_report_gap([node], max(1, slots.span_us // slots.number))
+    series = fill_gaps(
+        bucket_points(points, scene.now, slots.span_us, slots.number, use_max=True), gap
+    )
     series = stretched(series, box.width)
     curve = spark(series, max([2.0, *filter(None, series)]), scene.glyphs)
     paint_spark(frame, (box.x, box.y), curve, "band", scene.glyphs)

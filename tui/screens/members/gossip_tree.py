@@ -78,7 +78,9 @@ def latest_change(scene: Scene) -> MembershipChange | None:
     def find_latest_change() -> MembershipChange | None:
         failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
         ignored = suspected_by_majority(membership.subjects, membership.observers)
-        changes = [_change_of(scene, membership, name, ignored) for name in membership.subjects]
+        changes = [
+            _membership_change_of(scene, membership, name, ignored) for name in membership.subjects
+        ]
         return max(
             filter(None, changes),
             key=lambda n: (n.subject in failed, n.first.since, n.subject == scene.selected),
@@ -88,7 +90,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
     return _NEWS.get(membership, scene.selected, find_latest_change)
 
 
-def _change_of(
+def _membership_change_of(
     scene: Scene, membership: Agreement, name: NodeId, ignored: frozenset[NodeId]
 ) -> MembershipChange | None:
     subject, nodes = membership.subjects[name], scene.view.nodes
@@ -114,7 +116,7 @@ def _change_of(
     )
 
 
-def measured_time(scene: Scene, us: int) -> str:
+def format_measured_time(scene: Scene, us: int) -> str:
     """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
     "< interval".
     """
@@ -188,7 +190,9 @@ def _tree_legend(
     scene: Scene, change: MembershipChange, *, with_forecast: bool
 ) -> list[StyledText]:
     count = len(change.holders)
-    took = measured_time(scene, max(b.since for b in change.holders.values()) - change.first.since)
+    took = format_measured_time(
+        scene, max(b.since for b in change.holders.values()) - change.first.since
+    )
     reached = (
         f"{count} of {count + len(change.unaware)}" if change.unaware else f"{count} in {took}"
     )
@@ -248,10 +252,15 @@ def _paint_tree_row(
         end = paint_badge(frame, x, box.y, label, "gossip")
     frame.hit(x, box.y, end - x, 1, Jump("node", branch.name))
     if has_suspect_state(scene.view):
-        frame.text(end + 1, box.y, first_fitting(_source(branch), box.right - end - 1), "muted")
+        frame.text(
+            end + 1,
+            box.y,
+            first_fitting(_learned_from_labels(branch), box.right - end - 1),
+            "muted",
+        )
 
 
-def _source(branch: _GossipTreeRow) -> tuple[str, ...]:
+def _learned_from_labels(branch: _GossipTreeRow) -> tuple[str, ...]:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
     via, teller = branch.belief.via, branch.belief.learned_from
     if teller in ("", branch.name):

@@ -18,12 +18,12 @@ from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
     StoryLayout,
-    copy_slopes,
     is_message_drawable,
     lay_out_story,
     paint_lanes,
+    replication_lines,
     step_symbol_style,
-    untraced,
+    untraced_message_lines,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
 from tui.status.health.cluster_state import cluster_state
@@ -36,7 +36,7 @@ from tui.status.stories.story import (
     concurrent_gossip,
 )
 from tui.status.stories.story_playback import reflects_current_state
-from tui.status.stories.story_selection import displayed_trace, keep_stories
+from tui.status.stories.story_selection import displayed_trace, update_saved_traces
 from tui.status.stories.story_text import (
     describe_step,
     hidden_messages_text,
@@ -53,7 +53,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     box = body_box(width, height)
     scene = replace(
         scene,
-        story_selection=keep_stories(
+        story_selection=update_saved_traces(
             scene.story_selection, scene.view, scene.now, scene.followed_key
         ),
     )
@@ -212,7 +212,7 @@ def _symbol_legend(scene: Scene, story: Story) -> str:
     parts = [f"{glyph} {meaning}" for glyph, meaning in meanings.items() if glyph in drawn]
     if crosses:
         parts.append(f"{glyphs.no} {', or '.join(crosses)}")
-    if untraced(story) or copy_slopes(story):
+    if untraced_message_lines(story) or replication_lines(story):
         parts.append("dotted: not traced")
     return "  ".join(parts)
 

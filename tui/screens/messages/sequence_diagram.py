@@ -62,7 +62,7 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
     for name, side in side_of.items():
         if all(side_of.get(other) != side for other in wanted):
             wanted[name] = None
-    lanes = [_lane(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
+    lanes = [_node_lane(scene, diagram, name, side_of) for name in list(wanted)[:capacity]]
     lanes.sort(key=lambda lane: (lane.name != CLIENT, lane.side, len(lane.name), lane.name))
     return tuple(lanes)
 
@@ -84,7 +84,9 @@ def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, 
     return {} if crossed else side_of
 
 
-def _lane(scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[NodeId, int]) -> Lane:
+def _node_lane(
+    scene: Scene, diagram: SequenceDiagram, name: NodeId, side_of: dict[NodeId, int]
+) -> Lane:
     if name == CLIENT:
         return Lane(name, "client")
     side = side_of.get(name, max(side_of.values(), default=0))

@@ -17,7 +17,9 @@ from tui.view.model import NodeView, Sample
 _NAME_COLUMNS_MAX: Final = 18
 
 
-def _rate(node: NodeView, count: Callable[[Sample], int], form: Callable[[float], str]) -> str:
+def _format_rate(
+    node: NodeView, count: Callable[[Sample], int], form: Callable[[float], str]
+) -> str:
     samples = node.samples[-4:]
     total, interval = sum(map(count, samples)), sum(sample.interval_us for sample in samples)
     return form(total * 1_000_000 / interval) if total and interval else ""
@@ -29,10 +31,10 @@ def _format_alive_peers(node: NodeView) -> str:
 
 
 _COLUMNS: Final[dict[str, Callable[[NodeView], str]]] = {
-    "messages/s": lambda node: _rate(node, lambda s: sum(s.sent.values()), short_number),
-    "ops/s": lambda node: _rate(node, lambda s: s.rates.puts + s.rates.gets, short_number),
-    "sent/s": lambda node: _rate(node, lambda s: s.bytes_out, size),
-    "received/s": lambda node: _rate(node, lambda s: s.bytes_in, size),
+    "messages/s": lambda node: _format_rate(node, lambda s: sum(s.sent.values()), short_number),
+    "ops/s": lambda node: _format_rate(node, lambda s: s.rates.puts + s.rates.gets, short_number),
+    "sent/s": lambda node: _format_rate(node, lambda s: s.bytes_out, size),
+    "received/s": lambda node: _format_rate(node, lambda s: s.bytes_in, size),
     "slowest ping": lambda node: (
         latency(max(node.round_trips.values())) if node.round_trips else ""
     ),

@@ -77,7 +77,7 @@ class StoryLayout(Struct, frozen=True):
         return (lane_pos, time_pos) if self.is_rotated else (time_pos, lane_pos)
 
 
-def moment_of(fact: Fact) -> int:
+def event_time_us(fact: Fact) -> int:
     """Return an event's timestamp, rounded for drawing. The rounding gives the same time to events
     that one input caused.
     """
@@ -85,7 +85,7 @@ def moment_of(fact: Fact) -> int:
 
 
 def rounded_step_time(step: TraceStep) -> int:
-    return moment_of(step.fact)
+    return event_time_us(step.fact)
 
 
 def lay_out_story(
@@ -134,7 +134,7 @@ def _lay_out_rotated(
     lanes = {name: x + TIMES + origin * gap for origin, name in enumerate(drawn)}
     folded = tuple(name for name in participants if name not in lanes)
     return StoryLayout(
-        axis, lanes, folded, story.steps[first:after], (first, after), y + 1, axis.last
+        axis, lanes, folded, story.steps[first:after], (first, after), y + 1, axis.last_us
     )  # fmt: skip
 
 
@@ -294,8 +294,8 @@ def _paint_message_lines(
     crosses: Crosses = []
     median_length = _median_line_length(story, layout)
     for item in gossip:
-        slope = MessageLine(item.sent.node, item.to, moment_of(item.sent),
-                  None if item.received is None else moment_of(item.received), item.lost)  # fmt: skip
+        slope = MessageLine(item.sent.node, item.to, event_time_us(item.sent),
+                  None if item.received is None else event_time_us(item.received), item.lost)  # fmt: skip
         crosses += _paint_message_line(
             dots, layout, slope, median_length, ("faint", "faint", 0, 2.0)
         )
@@ -310,15 +310,15 @@ def _paint_message_lines(
         rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
         pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
         crosses += _paint_message_line(dots, layout, slope, median_length, pen)
-    for slope in (*untraced(story), *copy_slopes(story)):
+    for slope in (*untraced_message_lines(story), *replication_lines(story)):
         crosses += _paint_message_line(
             dots, layout, slope, median_length, ("muted", "faint", 0, 3.0)
         )
-    dots.onto(frame, 0, layout.top, scene.glyphs)
+    dots.copy_to_frame(frame, 0, layout.top, scene.glyphs)
     return [cross for cross in crosses if 0 <= cross[0] < frame.width]
 
 
-def untraced(story: Story) -> list[MessageLine]:
+def untraced_message_lines(story: Story) -> list[MessageLine]:
     """Return lines to draw for messages that were not traced. Such a message is inferred when a
     node learned of a membership change from another node.
     """
@@ -340,7 +340,7 @@ def untraced(story: Story) -> list[MessageLine]:
     return slopes
 
 
-def copy_slopes(story: Story) -> list[MessageLine]:
+def replication_lines(story: Story) -> list[MessageLine]:
     """Return lines to draw for replication messages that were not traced, one per replica. Each
     line spans the whole duration of the write.
     """
@@ -357,7 +357,7 @@ def is_message_drawable(layout: StoryLayout, message: ConcurrentGossip) -> bool:
     """
     ends = [message.sent] if message.received is None else [message.sent, message.received]
     lanes = message.sent.node in layout.rows and message.to in layout.rows
-    return lanes and all(layout.axis.covers(moment_of(end)) for end in ends)
+    return lanes and all(layout.axis.covers(event_time_us(end)) for end in ends)
 
 
 def _paint_message_line(

@@ -155,7 +155,7 @@ def _linear_chart(
 
 def _throughput_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     view, window = scene.view, _chart_time_range(scene, columns, plot_index)
-    curves = metrics.throughput(view, scene.now, window.slots, plot_index)
+    curves = metrics.throughput_curves(view, scene.now, window.slots, plot_index)
     source = "at the clients" if view.load is not None else "at the nodes"
     chart = _linear_chart("Throughput", f"requests/s {source}", curves, short_number, window)
     failed = chart.lines[-1].figure if chart.lines else ""
@@ -168,7 +168,7 @@ def _throughput_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
 
 def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
     view, window = scene.view, _chart_time_range(scene, columns, plot_index)
-    curves = metrics.traffic(view, scene.now, window.slots, plot_index)
+    curves = metrics.traffic_curves(view, scene.now, window.slots, plot_index)
     unit = metrics.traffic_unit(view)
     label = size if unit == "bytes" else short_number
     total = f"{label(sum(curve.latest or 0.0 for curve in curves))}/s" if curves else ""
@@ -182,13 +182,13 @@ def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
 
 
 def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane:
-    changes, history = metrics.changes(scene.view, scene.now), scene.view.history
+    changes, history = metrics.membership_changes(scene.view, scene.now), scene.view.history
     span = metrics.time_axis_span_us(changes, scene.now)
     if changes and history:
         observed = scene.now - min(history[0].at, changes[0].began)
         span = min(span, (observed // 2_000_000 + 2) * 2_000_000)
     end = metrics.change_chart_end_us(scene.now, span, columns)
-    rows = metrics.slots(changes, end, span, columns)
+    rows = metrics.convergence_series(changes, end, span, columns)
     roles = (("converged", "good"), ("spreading", "warn"))
     unnamed = [replace(change, text="") for change in changes]
     return PlotPane(
@@ -234,5 +234,5 @@ def secondary_charts(scene: Scene, columns: int, plot_index: int = 0) -> Iterato
     ):
         if curves := metrics.gauge_curves(view, scene.now, window.slots, gauge, plot_index):
             yield _linear_chart(title, subtitle, curves, label, window)
-    if curves := metrics.node_counts(view, scene.now, window.slots, plot_index):
+    if curves := metrics.node_count_curves(view, scene.now, window.slots, plot_index):
         yield _linear_chart("Nodes", "", curves, "{:,g}".format, window)

@@ -18,7 +18,7 @@ from tui.status.state.agreement import is_live
 from tui.status.state.system import engine_info, reports
 from tui.view.format import short_number
 from tui.view.model import NodeView, Sample
-from tui.view.series import Series, common_scale, node_series
+from tui.view.series import Series, max_across_series, node_series
 
 _LABEL_WIDTH: Final = 13
 _VALUE_WIDTH: Final = 7
@@ -35,17 +35,20 @@ class Metric(NamedTuple):
 
 _METRICS: Final = (
     Metric("writes/s", node_detail.puts_per_second, "operations"),
-    Metric("reads/s", node_detail.gets, "operations"),
+    Metric("reads/s", node_detail.gets_per_second, "operations"),
     Metric("p50 ms", node_detail.median_latency_ms, "latencies"),
     Metric("p99 ms", node_detail.slowest_ms, "latencies"),
-    Metric("hints", node_detail.hints, "hints", is_gauge=True),
+    Metric("hints", node_detail.stored_hint_count, "hints", is_gauge=True),
     Metric("messages/s", node_detail.messages_per_second, "messages"),
     Metric("network kB/s", node_detail.network_kb_per_second, "network"),
     Metric("disk kB/s", node_detail.disk_kb_per_second, "disk"),
     Metric("loop lag ms", node_detail.event_loop_lag_ms, "lag", is_gauge=True),
     Metric("memory MB", node_detail.memory_mb, "memory", is_gauge=True),
 )
-_EXTERNAL_METRICS: Final = (Metric("operations/s", node_detail.gets, "operations"), *_METRICS[2:])
+_EXTERNAL_METRICS: Final = (
+    Metric("operations/s", node_detail.gets_per_second, "operations"),
+    *_METRICS[2:],
+)
 """External systems report reads and writes as one figure."""
 
 
@@ -105,11 +108,11 @@ def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float
         return -1.0
     if metric.is_gauge:
         return metric.value(node.samples[-1])
-    return node_detail.trend(node, scene.now, metric.value).now
+    return node_detail.metric_trend(node, scene.now, metric.value).now
 
 
 def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: str) -> None:
-    top = common_scale([series], 1.0)
+    top = max_across_series([series], 1.0)
     if box.height == 1:
         paint_spark(frame, (box.x, box.y), spark(series, top, scene.glyphs), role, scene.glyphs)
         return

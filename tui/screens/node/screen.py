@@ -28,7 +28,7 @@ from tui.screens.node.metrics_panel import paint_metrics_panel, reported_metrics
 from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
-from tui.screens.panels.event_list import is_own, paint_rows
+from tui.screens.panels.event_list import paint_rows, user_injects_faults
 from tui.status.details.node_detail import node_sentence
 from tui.status.state.agreement import is_live
 from tui.status.state.system import engine_info, reports
@@ -223,7 +223,9 @@ def _paint_events(frame: Frame, scene: Scene, box: Box, node: NodeView) -> None:
     inner = paint_panel(frame, box, "Events", tab="events", subtitle="from or about this node")
     if inner.height < 1:
         return
-    rows = merge_lines(node_lines(scene, node.name), scene.view.nodes, by_user=is_own(scene))
+    rows = merge_lines(
+        node_lines(scene, node.name), scene.view.nodes, by_user=user_injects_faults(scene)
+    )
     paint_rows(frame, scene, inner, rows[-inner.height :])
     if not rows:
         frame.text(inner.x, inner.y, fit("No events yet.", inner.width), "faint")

@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 from msgspec import Struct
 
-from cluster.analysis.masters import dual_master_us, shared_terms
+from cluster.analysis.masters import dual_master_us, terms_with_several_masters
 from cluster.config import SECOND
 from tui.glyphs import Glyphs
 from tui.scene import Scene
@@ -162,7 +162,7 @@ def _single_master_claim(scene: Scene) -> MeasuredClaim | None:
     terms = counted(len({reign.term for reign in reigns}), "term")
     if kind == "majority":
         # A deposed master can keep acting until it learns of the new term, but it can't commit.
-        shared = shared_terms(reigns)
+        shared = terms_with_several_masters(reigns)
         figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
         brief = figure if shared else f"one master per term ({terms})"
         return MeasuredClaim("no" if shared else "yes", "No term has two masters", figure, brief)

@@ -22,7 +22,7 @@ _CLAUSE_END: Final = re.compile(r", (?!\S+(?:,| and) )|: | \(")
 _ROWS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
-def is_own(scene: Scene) -> bool:
+def user_injects_faults(scene: Scene) -> bool:
     """Return whether the viewer is the one who injects faults."""
     return scene.can_inject_faults and scene.takes_keys
 
@@ -40,10 +40,14 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
-        return merge_lines(lines, scene.view.nodes, by_user=is_own(scene), sampled=sampled)
+        return merge_lines(
+            lines, scene.view.nodes, by_user=user_injects_faults(scene), sampled=sampled
+        )
 
     return _ROWS.get(
-        events, (end, scene.filter, is_own(scene), len(scene.view.nodes), sampled), merge
+        events,
+        (end, scene.filter, user_injects_faults(scene), len(scene.view.nodes), sampled),
+        merge,
     )
 
 

@@ -121,7 +121,7 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
     due = [
         *_network_fault_forecasts(scene),
         *_death_forecasts(scene, membership),
-        *_ring_removals(scene, membership),
+        *_ring_removal_forecasts(scene, membership),
         *_failover_forecasts(scene),
     ]
     if engine_info(view) is not None:
@@ -153,7 +153,7 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
             if refused
             else (now, Forecast("now", event))
         )
-    due += _hints_delivered(scene, membership)
+    due += _hint_delivery_forecasts(scene, membership)
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
 
 
@@ -237,7 +237,7 @@ def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
     return due
 
 
-def _beliefs(scene: Scene, membership: Agreement, name: NodeId) -> dict[NodeId, Belief]:
+def _reported_states(scene: Scene, membership: Agreement, name: NodeId) -> dict[NodeId, Belief]:
     """Return the membership state that each live node reports for the node `name`.
 
     If that node is actually running, only reports that it is suspect or dead are returned, and only
@@ -267,7 +267,7 @@ def _death_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, For
     due: list[tuple[int, Forecast]] = []
     accused: dict[tuple[NodeId, ...], list[_SuspectedNode]] = {}
     for name in membership.subjects:
-        beliefs = _beliefs(scene, membership, name).values()
+        beliefs = _reported_states(scene, membership, name).values()
         suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
         if not suspected or any(b.state is MemberState.DEAD for b in beliefs):
             continue
@@ -291,7 +291,7 @@ def _death_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, For
     return due
 
 
-def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
     all nodes of the other side together.
     """
@@ -302,7 +302,7 @@ def _ring_removals(scene: Scene, membership: Agreement) -> list[tuple[int, Forec
     """The departing nodes, by the group whose ring they leave."""
     half_gone = False
     for name in membership.subjects:
-        beliefs = _beliefs(scene, membership, name)
+        beliefs = _reported_states(scene, membership, name)
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
@@ -337,7 +337,7 @@ def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> boo
     return not members or 2 * len(here) > len(members)
 
 
-def _hints_delivered(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
     """Forecast when the stored hints will be delivered to their target nodes."""
     waiting: dict[NodeId, int] = {}
     across: dict[NodeId, int] = {}
@@ -360,7 +360,10 @@ def _hints_delivered(scene: Scene, membership: Agreement) -> list[tuple[int, For
         elif _can_receive_hints(scene, membership, name):
             full = refuses_writes(scene.view.nodes[name], scene.now)
             (refused if full else deliverable)[name] = waiting.pop(name)
-    due = [_hint_destination(scene, membership, target, count) for target, count in waiting.items()]
+    due = [
+        _hint_destination_forecast(scene, membership, target, count)
+        for target, count in waiting.items()
+    ]
     for at, when, counts in (
         (scene.now, "now", deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
@@ -392,7 +395,7 @@ def _countdown_forecast(now: int, started_at: int, at: int, event: str) -> Forec
     )
 
 
-def _hint_destination(
+def _hint_destination_forecast(
     scene: Scene, membership: Agreement, target: NodeId, count: int
 ) -> tuple[int, Forecast]:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""

@@ -60,7 +60,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
     columns = box.width - _LABEL_WIDTH - _LAG_WIDTH
     if not membership.observers or columns < 1 or box.height <= _TEXT_ROWS:
         if box.height and scene.view.nodes:
-            frame.runs(box.x, box.y, not_alive(membership, box.width))
+            frame.runs(box.x, box.y, summarize_unhealthy_nodes(membership, box.width))
         return
     names, observers = list(scene.view.nodes), list(membership.observers)
     groups = group_nodes_to_fit(names, observers, columns, box.height - _TEXT_ROWS)
@@ -89,7 +89,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
         if scene.selected is not None and scene.selected in members:
             frame.text(x + column * step, y, "^" if scene.glyphs == "ascii" else "▴", "selection")
             frame.text(box.x, y, fit(scene.selected, _LABEL_WIDTH - 1), "selection", bold=True)
-    frame.runs(box.x, y + 1, not_alive(membership, box.width))
+    frame.runs(box.x, y + 1, summarize_unhealthy_nodes(membership, box.width))
 
 
 def _group_size_captions(scene: Scene, groups: NodeGroups) -> list[str]:
@@ -144,7 +144,7 @@ def _worst_state(
     return next((state for state in _WORST_FIRST if state in states), MemberState.ALIVE)
 
 
-def not_alive(membership: Agreement, width: int) -> StyledText:
+def summarize_unhealthy_nodes(membership: Agreement, width: int) -> StyledText:
     """List the nodes that the majority doesn't consider alive."""
     by_state: dict[str, list[NodeId]] = {}
     for name, subject in membership.subjects.items():

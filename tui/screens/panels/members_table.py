@@ -39,7 +39,14 @@ from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, reports
 from tui.view.format import abbreviate_names, age, short_number
 from tui.view.model import NodeView
-from tui.view.series import common_scale, mean, node_series, operations, recent, slowest_us
+from tui.view.series import (
+    max_across_series,
+    mean,
+    node_series,
+    operations_per_second,
+    recent_samples,
+    slowest_us,
+)
 from tui.view.text_width import clip_end, text_width
 
 LATE_US: Final = 1_500_000
@@ -222,7 +229,7 @@ def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
 
 
 def _p99_latency_cell(members: Members, node: NodeView) -> StyledText:
-    samples = recent(node, members.scene.now) if is_live(node, members.scene.now) else []
+    samples = recent_samples(node, members.scene.now) if is_live(node, members.scene.now) else []
     slowest = max(map(slowest_us, samples), default=0)
     return [(short_number(slowest / 1000), "")] if slowest else [("–", "faint")]
 
@@ -335,8 +342,10 @@ def _history_span_s(scene: Scene) -> int:
 
 
 def _rate(scene: Scene, node: NodeView) -> str:
-    samples = recent(node, scene.now) if is_live(node, scene.now) else []
-    return short_number(mean([operations(sample) for sample in samples])) if samples else ""
+    samples = recent_samples(node, scene.now) if is_live(node, scene.now) else []
+    return (
+        short_number(mean([operations_per_second(sample) for sample in samples])) if samples else ""
+    )
 
 
 def _paint_rate_sparklines(
@@ -348,8 +357,10 @@ def _paint_rate_sparklines(
     if box.width < rate_width:
         return
     columns = box.width - rate_width - 1
-    histories = [node_series(node, scene.now, columns, operations, span_us) for node in nodes]
-    top = common_scale(histories)
+    histories = [
+        node_series(node, scene.now, columns, operations_per_second, span_us) for node in nodes
+    ]
+    top = max_across_series(histories)
     for y, (node, rate, history) in enumerate(zip(nodes, rates, histories, strict=True), box.y):
         if not is_node_monitored(scene.view, node.name):
             frame.text(box.x, y, first_fitting(("not sampled",), box.width), "faint")

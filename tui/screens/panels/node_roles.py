@@ -37,7 +37,11 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         x = inner.x + label_width + 2
         frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.label}", node_state.role)
         x += word_width + 4
-        variants, role = _role(scene, name, labels) if led else _peers(scene, name, labels)
+        variants, role = (
+            _role_text_and_colour(scene, name, labels)
+            if led
+            else _peer_text_and_colour(scene, name, labels)
+        )
         frame.text(x, y, first_fitting(variants, inner.right - x), role)
         frame.hit(inner.x, y, inner.width, 1, name)
     if len(names) < min(len(state.states), inner.height):
@@ -45,7 +49,9 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(inner.x, inner.y + len(names), first_fitting([more], inner.width), "faint")
 
 
-def _role(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str], str]:
+def _role_text_and_colour(
+    scene: Scene, name: NodeId, labels: dict[str, str]
+) -> tuple[list[str], str]:
     node, word = scene.view.nodes.get(name), master_term(scene)
     if node is None or not is_live(node, scene.now):
         return ["not reporting"], "faint"
@@ -56,7 +62,9 @@ def _role(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str]
     return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""
 
 
-def _peers(scene: Scene, name: NodeId, labels: dict[str, str]) -> tuple[list[str], str]:
+def _peer_text_and_colour(
+    scene: Scene, name: NodeId, labels: dict[str, str]
+) -> tuple[list[str], str]:
     node = scene.view.nodes.get(name)
     if node is None or not is_live(node, scene.now):
         return ["not reporting"], "faint"

@@ -22,7 +22,7 @@ from cluster.analysis.incidents.model import (
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, offered, start_target
+from tui.keys import BY_ACTION, is_available, start_target
 from tui.names import Action
 from tui.scene import Scene
 from tui.status.health.incidents import found_silent
@@ -141,10 +141,10 @@ def displayed_incident(scene: Scene) -> Incident | None:
         return None  # A later recovery is shown, whose node was never marked as dead.
     if ongoing or latest.fault != "partition":
         return latest
-    return max(reversed(with_same_cause(scene, latest)), key=lambda each: each.ended)
+    return max(reversed(incidents_with_same_cause(scene, latest)), key=lambda each: each.ended)
 
 
-def with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
+def incidents_with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
     """Return all incidents that the same network split caused. For any other fault, return only the
     given incident.
     """
@@ -204,7 +204,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
         stages = [advised.stage(name) for name in names]
         if incident.fault == "partition" or engine_info(scene.view) is not None:
             stages = [
-                _dead_across_split(scene, incident, s) if s.name == "dead" else s for s in stages
+                _dead_stage_for_split(scene, incident, s) if s.name == "dead" else s for s in stages
             ]
     architecture = architecture_of(scene.view)
     if architecture == "masterless" or engine_info(scene.view) is not None:
@@ -215,7 +215,7 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     return stages
 
 
-def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
+def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
     """Return an incident's Dead stage with its end time corrected for a network split.
 
     The corrected stage ends when the last node on the other side declared the affected node dead.
@@ -226,7 +226,7 @@ def _dead_across_split(scene: Scene, incident: Incident, stage: IncidentStage) -
     if not stage.began:
         return stage
     membership = agreement(view, scene.now)
-    cut_off = {each.subject for each in with_same_cause(scene, incident)}
+    cut_off = {each.subject for each in incidents_with_same_cause(scene, incident)}
     side = next(
         (side for side in membership.sides if stage.open and incident.subject in side), cut_off
     )
@@ -281,7 +281,7 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
-    affected = {each.subject for each in with_same_cause(scene, incident)}
+    affected = {each.subject for each in incidents_with_same_cause(scene, incident)}
     if previous is None or previous.node not in affected:
         healed = incident.stage("back").began or scene.now
         successors = [r for r in successors if r.node in affected and r.began < healed]
@@ -361,7 +361,7 @@ def format_stage_duration(scene: Scene, stage: IncidentStage) -> str:
     return duration(length, minutes=False)
 
 
-def stage_amount(stage: IncidentStage) -> tuple[str, str]:
+def stage_count_texts(stage: IncidentStage) -> tuple[str, str]:
     """Return what a recovery stage processed, as an amount and a verb, such as ("97 hints",
     "stored"). Return two empty strings if the stage has no count.
     """
@@ -434,7 +434,7 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     if rejoin.began or rejoin.skipped or rejoin.wait_code not in OPERATOR_WAITS:
         return None
     action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
-    if not scene.takes_keys or not offered(BY_ACTION[action], replace(scene, selected=node)):
+    if not scene.takes_keys or not is_available(BY_ACTION[action], replace(scene, selected=node)):
         return None
     if action == "undo":
         return Remedy(key, "heal the network", ("u heals the network", "u heals"))

@@ -35,13 +35,13 @@ from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.stages import (
     describe_stage_wait,
     ended_before_first_poll,
-    stage_amount,
+    incidents_with_same_cause,
+    stage_count_texts,
     stage_state,
     stage_symbol,
     stage_texts,
     stage_titles,
     suggest_remedy,
-    with_same_cause,
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.metrics import max_gossip_spread_us
@@ -151,7 +151,7 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     return f"{joined(same_side)} {verb} on the same side"
 
 
-def whole_parts(text: str, room: int) -> str:
+def clauses_that_fit(text: str, room: int) -> str:
     """Drop comma-separated parts from the end until the text fits. The first part always stays."""
     ends = [end.start() for end in _PART_END.finditer(text)]
     if text_width(text) > room and ends:
@@ -171,7 +171,7 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
         return ["not needed"], "faint"
-    amount = " ".join(stage_amount(stage)).strip()
+    amount = " ".join(stage_count_texts(stage)).strip()
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
         wait = describe_stage_wait(stage, incident, suspects=suspects)
@@ -189,16 +189,16 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
         end = "until it failed again" if failed_again else "until it returned"
     elif stage.name == "promoted":
         end = f"{stage.witness} became master"
-    elif amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+    elif amount and stage.name != "rebuilt" and len(incidents_with_same_cause(scene, incident)) > 1:
         return [f"{amount} {'for' if stage.name == 'hints' else 'to'} {incident.subject}"], "muted"
     elif stage.name == "hints":
         end = "sent to new replicas" if incident.removed else ""
     else:
         end = f"seen by {stage.witness}" if stage.witness else ""
-    return [", ".join(filter(None, (amount or _milestone(stage, incident), end)))], "muted"
+    return [", ".join(filter(None, (amount or _milestone_text(stage, incident), end)))], "muted"
 
 
-def _milestone(stage: IncidentStage, incident: Incident) -> str:
+def _milestone_text(stage: IncidentStage, incident: Incident) -> str:
     missed, confirmed = incident.milestone("missed probe"), incident.milestone("confirmed")
     if stage.name == "silent" and missed.at:
         return f"probe missed at {duration(missed.at - incident.began)}"
@@ -304,7 +304,9 @@ def paint_chart(
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
                 frame.text(box.x, y, str(number + 1), "faint")
-                _paint_measured(frame, scene, Box(box.x, y, box.width, 1), columns, axis, stage)
+                _paint_measured_stage(
+                    frame, scene, Box(box.x, y, box.width, 1), columns, axis, stage
+                )
                 y += 1
             continue
         if (index := stages.index(stage)) not in shown:
@@ -360,7 +362,7 @@ def _extend_incident_end(incident: Incident, measured: tuple[RecoveryStage, ...]
     return replace(incident, ended=max([incident.ended, *(stage.ended_at for stage in measured)]))
 
 
-def _paint_measured(
+def _paint_measured_stage(
     frame: Frame, scene: Scene, row: Box, columns: _Columns, axis: TimeAxis, stage: RecoveryStage
 ) -> None:
     """Draw the row of a stage that was measured on an external system."""
@@ -452,7 +454,7 @@ def _paint_stage_note(
     variants, role = stage_note(scene, incident, stage)
     if _exceeds_time_limit(scene, stage, limit_us):
         variants, role = [f"late: {text}" if text else "late" for text in variants], "warn"
-    text = first_fitting(variants, box.width) or whole_parts(variants[-1], box.width)
+    text = first_fitting(variants, box.width) or clauses_that_fit(variants[-1], box.width)
     frame.text(box.x, box.y, text, role)
 
 
@@ -516,7 +518,7 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
             figure = f"max {counted(worst, 'partition')}"
             figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
-            series = _series(axis, samples, count_partitions, max)
+            series = _worst_value_series(axis, samples, count_partitions, max)
             rows.append(
                 Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
             )
@@ -525,14 +527,14 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
         most = max(stored, *(sample.hints for sample in samples))
-        series = _series(axis, samples, lambda sample: float(sample.hints), max)
+        series = _worst_value_series(axis, samples, lambda sample: float(sample.hints), max)
         rows.append(Cost("hints", series, f"max {most:,}", ""))
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
         # Consecutive samples can repeat one report, so their failures can't be added up.
         failed = any(sample.failed for sample in measured)
         lowest = min(sample.answers_per_s for sample in measured)
         figure = f"min {lowest:.0f}{', failures' if failed else ''}"
-        series = _series(axis, measured, lambda sample: sample.answers_per_s, min)
+        series = _worst_value_series(axis, measured, lambda sample: sample.answers_per_s, min)
         rows.append(Cost("writes/s", series, figure, "warn" if failed else "", f"min {lowest:.0f}"))
     return rows
 
@@ -550,7 +552,7 @@ def _split_impact_metrics(
     if incident.fault != "partition" or not elects:
         return []
     rows: list[Cost] = []
-    cut_off, replicas = len(with_same_cause(scene, incident)), len(samples[-1].served) - 1
+    cut_off, replicas = len(incidents_with_same_cause(scene, incident)), len(samples[-1].served) - 1
     healed = incident.stage("back").began or incident.ended
 
     def split_indicator(sample: ClusterSample) -> float:
@@ -561,15 +563,15 @@ def _split_impact_metrics(
         return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
 
     if 2 * cut_off < replicas:
-        series = _series(axis, samples, split_indicator, max)
+        series = _worst_value_series(axis, samples, split_indicator, max)
         rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
     if most := int(max(map(count_masters, samples))):
-        series = _series(axis, samples, count_masters, max)
+        series = _worst_value_series(axis, samples, count_masters, max)
         rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
     return rows
 
 
-def _series(
+def _worst_value_series(
     axis: TimeAxis,
     samples: list[ClusterSample],
     value: Callable[[ClusterSample], float],

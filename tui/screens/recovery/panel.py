@@ -22,7 +22,7 @@ from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.frame import Button, Frame, Jump
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, offered, start_target
+from tui.keys import BY_ACTION, is_available, start_target
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.recovery import (
@@ -42,15 +42,15 @@ from tui.screens.panels.stages import (
     ended_before_first_poll,
     fault_label,
     incident_stages,
+    incidents_with_same_cause,
     is_end_time_unknown,
     recent_incident,
-    stage_amount,
+    stage_count_texts,
     stage_state,
     stage_symbol,
     stage_texts,
     stage_titles,
     suggest_remedy,
-    with_same_cause,
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.next_steps import required_action_texts
@@ -87,7 +87,9 @@ def paint_incident_panel(
     later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
     legend = _later_forecasts(later, box.width - 6)
     recovery = shown_recovery(scene, incident, recent=True)
-    status, role = _status(scene, incident, merged_stages(stages, recovery) if recovery else stages)
+    status, role = _border_status(
+        scene, incident, merged_stages(stages, recovery) if recovery else stages
+    )
     running = [s for s in recovery.stages if s.state == "running"] if recovery is not None else []
     if recovery is not None and running and role != "warn":
         status, role = [f"{recovery.subject} is recovering", "recovering"], "warn"
@@ -143,7 +145,7 @@ def _later_forecasts(due: list[Forecast], width: int) -> str:
     return first_fitting([*texts, f"+{len(due)} more"], width)
 
 
-def _status(
+def _border_status(
     scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
 ) -> tuple[list[str], str]:
     """Return the status text for the panel's border in several lengths, and its colour role."""
@@ -198,7 +200,7 @@ class _StageSlot(NamedTuple):
 
 
 @lru_cache(maxsize=32)
-def _strip_layout(
+def _lay_out_stage_row(
     titles: tuple[str, ...], states: tuple[StageState, ...], current: int, width: int
 ) -> tuple[_StageSlot, ...]:
     """Lay out the recovery stages side by side in one row. Only the stages whose full names fit are
@@ -307,7 +309,7 @@ def _paint_stage_row(
         current = max(index for index, state in enumerate(states) if state == "finished")
     # A manual stage hasn't started, but it has a mark and must stay in view.
     marked = tuple[StageState, ...]("running" if _is_manual(e) else e.state for e in entries)
-    cells = _strip_layout(titles, marked, current, box.width)
+    cells = _lay_out_stage_row(titles, marked, current, box.width)
     previous = -1
     for index, offset, width in cells:
         x, state = box.x + offset, states[index]
@@ -348,8 +350,12 @@ def _stage_captions(
     if is_end_time_unknown(stage):
         return ("each side",), "muted"
     if stage.began:
-        took, (amount, _) = stage_duration(scene, stage), stage_amount(stage)
-        if amount and stage.name != "rebuilt" and len(with_same_cause(scene, incident)) > 1:
+        took, (amount, _) = stage_duration(scene, stage), stage_count_texts(stage)
+        if (
+            amount
+            and stage.name != "rebuilt"
+            and len(incidents_with_same_cause(scene, incident)) > 1
+        ):
             # Other panels count the hints for all nodes of the split.
             own = f"{amount} for {incident.subject}", f"{stage.count:,} for {incident.subject}"
             if stage.ended:
@@ -376,7 +382,9 @@ def _paint_forecast(
         and scene.takes_keys
         and forecast.user == start_target(scene.view, scene.selected)
     ):
-        key = f" Press s to start {forecast.user}." if offered(BY_ACTION["start"], scene) else ""
+        key = (
+            f" Press s to start {forecast.user}." if is_available(BY_ACTION["start"], scene) else ""
+        )
     texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.variants]
     label = f"Next, {forecast.when}" if first and timed else when
     has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))
@@ -429,14 +437,14 @@ def _idle_suggestions(scene: Scene) -> list[str]:
     if not scene.takes_keys:
         return []
     can_write = scene.writable and not scene.frozen
-    if offered(BY_ACTION["start"], scene):
+    if is_available(BY_ACTION["start"], scene):
         steps = [f"Press |s| to start {start_target(scene.view, scene.selected)}"]
-    elif offered(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
+    elif is_available(BY_ACTION["kill"], scene) and scene.selected not in scene.view.nodes:
         steps = [
             "Press |k| to select a node and again to kill it",
             "Press |k| twice to kill a node",
         ]
-    elif offered(BY_ACTION["kill"], scene):
+    elif is_available(BY_ACTION["kill"], scene):
         kill = f"Press |k| to kill {scene.selected}"
         steps = [f"{kill} and watch these stages", kill]
     else:

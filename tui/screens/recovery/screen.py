@@ -30,7 +30,7 @@ from tui.screens.panels.stages import (
     stage_titles,
 )
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.chart import incident_cause_key, paint_chart, stage_note, whole_parts
+from tui.screens.recovery.chart import clauses_that_fit, incident_cause_key, paint_chart, stage_note
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
@@ -161,7 +161,7 @@ def _describe_pending_waits(
         if not stage.settled and (stage.wait_code or stage.waiting_on):
             variants, role = stage_note(scene, incident, stage)
             texts = [f"{title}: {text}" for text in variants]
-            text = first_fitting(texts, width) or whole_parts(texts[-1], width)
+            text = first_fitting(texts, width) or clauses_that_fit(texts[-1], width)
             lines.append((text, role if role == "accent" else "muted"))
     return lines[-2:]
 
@@ -270,4 +270,6 @@ def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incid
         x = frame.text(box.x, y, clock(scene, incident.began, 0), "faint")
         frame.hit(box.x, y, x - box.x, 1, Jump("recovery", incident.subject, at=incident.ended))
         text = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}"
-        frame.text(x + 2, y, whole_parts(text, box.right - x - 2), "" if incident.ended else "warn")
+        frame.text(
+            x + 2, y, clauses_that_fit(text, box.right - x - 2), "" if incident.ended else "warn"
+        )

@@ -66,7 +66,7 @@ def _duplicated_room_names(scene: Scene) -> set[str]:
     return {room.name for room in check_rooms(scene.view, scene.now).duplicated}
 
 
-def _state(
+def _state_text_and_colour(
     scene: Scene, instance: RoomInstance, *, node_up: bool, duplicate: bool
 ) -> tuple[str, str]:
     glyphs = SETS[scene.glyphs]
@@ -137,15 +137,17 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(state_x, y, f"{SETS[scene.glyphs].silent} no node", "bad", bg=bg)
             continue
         place = (running or room.instances)[0]
-        text, role = _state(scene, place, node_up=bool(running), duplicate=room.name in duplicates)
+        text, role = _state_text_and_colour(
+            scene, place, node_up=bool(running), duplicate=room.name in duplicates
+        )
         frame.text(node_x, y, fit(place.node, 6), bg=bg)
         frame.text(state_x, y, text, role, bg=bg)
         frame.right(inner.right - 9, y, f"{place.token.number}", bg=bg)
         if running and place.since and place.state != "failed":
-            frame.right(inner.right, y, _uptime(scene.now - place.since), "muted", bg=bg)
+            frame.right(inner.right, y, _format_uptime(scene.now - place.since), "muted", bg=bg)
 
 
-def _uptime(us: int) -> str:
+def _format_uptime(us: int) -> str:
     """Format an uptime in one unit, so that it fits into its column."""
     return duration(us - us % _MINUTE_US if us >= _MINUTE_US else us)
 
@@ -165,7 +167,7 @@ def paint_room_panel(frame: Frame, scene: Scene, box: Box) -> None:
     lines: list[StyledText] = [
         [
             (f"{place.node} ", "title"),
-            _state(
+            _state_text_and_colour(
                 scene,
                 place,
                 node_up=is_instance_running(view, place, up),
@@ -208,7 +210,7 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
         if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")
     ]  # fmt: skip
     lines = [line for line in (_moves_in_progress(scene), _handoff_downtime(scene)) if line]
-    lines += [_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
+    lines += [_format_recovery(scene, recovery, inner.width) for recovery in reversed(recoveries)]
     if not recoveries:
         lines.append([("No node with rooms has failed yet.", "muted")])
     _paint_lines(frame, inner, lines)
@@ -242,7 +244,7 @@ def _handoff_downtime(scene: Scene) -> StyledText:
     return [(f"{counted(len(downtimes), 'handoff')} in 60 s, downtime ", "muted"), (figures, "")]
 
 
-def _recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
+def _format_recovery(scene: Scene, recovery: RoomsRecovery, width: int) -> StyledText:
     restarted = sum(recovery.began + us <= scene.now for us in recovery.times)
     rooms = counted(recovery.rooms, "room")
     line: StyledText = [(f"{clock(scene, recovery.began, 0)} ", "muted"), (recovery.node, "title")]

@@ -70,17 +70,17 @@ def _paint_node_circle(frame: Frame, scene: Scene, box: Box, node_count: int) ->
     for step in range(steps):
         angle = 2 * pi * step / steps
         dots.dot(cx + radius * cos(angle), cy + radius * sin(angle), ink)
-    dots.onto(frame, box.x, box.y, scene.glyphs)
+    dots.copy_to_frame(frame, box.x, box.y, scene.glyphs)
     nodes = list(scene.view.nodes.values())
     for place in range(node_count):
         angle = 2 * pi * place / node_count - pi / 2
         x = box.x + round((cx + radius * cos(angle)) / DOTS_X)
         y = box.y + int((cy + radius * 0.98 * sin(angle)) / DOTS_Y)
-        label, role, bg = _label(scene, nodes[place] if place < len(nodes) else None)
+        label, role, bg = _node_label_style(scene, nodes[place] if place < len(nodes) else None)
         frame.text(x - len(label) // 2, y, label, role, bg=bg, bold=bool(bg))
 
 
-def _label(scene: Scene, node: NodeView | None) -> tuple[str, str, str]:
+def _node_label_style(scene: Scene, node: NodeView | None) -> tuple[str, str, str]:
     """Return the text, the colour role and the background for one node's position on the startup
     circle.
     """

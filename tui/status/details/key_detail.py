@@ -47,14 +47,16 @@ def compare_with_replicas(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> CopyRel
     context = copy.held.context
     if not context:
         return "nothing"
-    if _covers(context, merge_causal_contexts(copies)):
+    if _context_covers(context, merge_causal_contexts(copies)):
         return "newest"
     others = [other.held.context for other in copies if other.held is not None]
-    overtaken = any(_covers(other, context) and not _covers(context, other) for other in others)
+    overtaken = any(
+        _context_covers(other, context) and not _context_covers(context, other) for other in others
+    )
     return "behind" if overtaken else "apart"
 
 
-def _covers(context: Context, other: Context) -> bool:
+def _context_covers(context: Context, other: Context) -> bool:
     return all(context.get(actor, 0) >= count for actor, count in other.items())
 
 
@@ -168,7 +170,7 @@ class KeyEvent(Struct, frozen=True):
     """Short identifier of the value, if this event wrote a value that is still stored."""
 
 
-def history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -> list[KeyEvent]:
+def key_history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -> list[KeyEvent]:
     """Return the known events of a key up to `now`, oldest first."""
     facts = TraceIndex(trace).facts_for_key(key_in_facts(key))
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]

@@ -23,7 +23,7 @@ from cluster.values.snapshot import DurationBuckets, percentile_us
 from tui.view.format import counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterSample, ClusterView, Sample
-from tui.view.series import Series, fill_gaps, in_slots, longest_gap, per_second
+from tui.view.series import Series, fill_gaps, in_slots, longest_report_gap, per_second
 from tui.view.trace import FAMILIES, family_totals
 
 # --- plot selection ----------------------------------------------------------------------------------
@@ -73,7 +73,7 @@ class Change(Struct, frozen=True):
     open: bool = False
 
 
-def changes(view: ClusterView, now: int) -> list[Change]:
+def membership_changes(view: ClusterView, now: int) -> list[Change]:
     """Return the membership changes of the last fifteen minutes, oldest first."""
     recent: list[Change] = []
     for disagreement in view.disagreements:
@@ -102,7 +102,9 @@ def change_chart_end_us(now: int, span_us: int, columns: int) -> int:
     return (now // slot + 1) * slot
 
 
-def slots(changes: list[Change], end: int, span_us: int, columns: int) -> list[list[float | None]]:
+def convergence_series(
+    changes: list[Change], end: int, span_us: int, columns: int
+) -> list[list[float | None]]:
     """Return chart data for how many seconds each membership change took to reach all nodes.
 
     The first series has the completed changes, and the second has those that are still spreading.
@@ -315,7 +317,9 @@ OperationRates = tuple[float, float]
 """Successful and failed operations per second."""
 
 
-def throughput(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
+def throughput_curves(
+    view: ClusterView, now: int, columns: int, plot_index: int = 0
+) -> list[Curve]:
     """Return the curves of successful and failed operations per second.
 
     The rates come from the built-in workload if one is running, and otherwise from the nodes that
@@ -340,7 +344,7 @@ def throughput(view: ClusterView, now: int, columns: int, plot_index: int = 0) -
             for n in view.nodes.values()
             if n.samples
         ]
-    gap = longest_gap(view.nodes.values(), span[2])
+    gap = longest_report_gap(view.nodes.values(), span[2])
     return _CURVES.of(rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap))
 
 
@@ -376,7 +380,7 @@ def traffic_unit(view: ClusterView) -> TrafficUnit:
     return "bytes" if weights else "messages"
 
 
-def traffic(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
+def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
     """Return the cluster's bytes or messages per second for each message family, omitting families
     without traffic.
     """
@@ -447,7 +451,7 @@ def gauge_curves(
     rows = [in_slots(n.samples, span, gauge, mean) for n in view.nodes.values() if n.samples]
 
     def combine_across_nodes() -> list[Curve]:
-        gap = longest_gap(view.nodes.values(), span[2])
+        gap = longest_report_gap(view.nodes.values(), span[2])
         filled = (fill_gaps(row, gap) for row in rows)
         slots = ([v for v in slot if v is not None] for slot in zip(*filled, strict=True))
         values = tuple(gauge.combine(slot) if slot else None for slot in slots)
@@ -456,7 +460,9 @@ def gauge_curves(
     return _CURVES.of(rows, gauge, combine_across_nodes)
 
 
-def node_counts(view: ClusterView, now: int, columns: int, plot_index: int = 0) -> list[Curve]:
+def node_count_curves(
+    view: ClusterView, now: int, columns: int, plot_index: int = 0
+) -> list[Curve]:
     """Return two plot lines: the number of reporting nodes, and the number of nodes whose member
     list is out of date.
     """

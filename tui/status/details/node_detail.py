@@ -22,7 +22,7 @@ from tui.status.stories.story import LATE_US
 from tui.view.format import StatusLine, Tone, counted, duration, listed
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView, Sample
-from tui.view.series import mean, operations, per_second, slowest_us
+from tui.view.series import mean, operations_per_second, per_second, slowest_us
 
 NOW_US: Final = 2_000_000
 """Microseconds over which a current value is averaged."""
@@ -47,7 +47,7 @@ class MetricTrend(Struct, frozen=True):
         return self.now / self.usual if self.usual > 0 and self.now >= 0 else 1.0
 
 
-def trend(node: NodeView, now: int, metric: Callable[[Sample], float]) -> MetricTrend:
+def metric_trend(node: NodeView, now: int, metric: Callable[[Sample], float]) -> MetricTrend:
     """Return the current and the usual value of one of a node's metrics. `metric` extracts the
     metric from a sample.
     """
@@ -62,7 +62,7 @@ def puts_per_second(sample: Sample) -> float:
     return per_second(sample, sample.rates.puts)
 
 
-def gets(sample: Sample) -> float:
+def gets_per_second(sample: Sample) -> float:
     """Return the number of reads per second."""
     return per_second(sample, sample.rates.gets)
 
@@ -77,7 +77,7 @@ def slowest_ms(sample: Sample) -> float:
     return slowest_us(sample) / 1_000
 
 
-def hints(sample: Sample) -> float:
+def stored_hint_count(sample: Sample) -> float:
     """Return the number of hints that the node stores for other nodes."""
     return float(sample.hints)
 
@@ -180,7 +180,7 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
             stored = f"{counted(total, 'hint')} for {len(node.hints)} nodes"
         oldest = min(hint.oldest_at for hint in node.hints)
         parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
-    load, p99 = trend(node, now, operations), trend(node, now, slowest_ms)
+    load, p99 = metric_trend(node, now, operations_per_second), metric_trend(node, now, slowest_ms)
     if load.ratio_to_usual >= BUSIER and load.now >= 1:
         parts.append(f"has {load.ratio_to_usual:.1f}× its usual load")
     if p99.ratio_to_usual >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
@@ -205,7 +205,7 @@ def _healthy_node_phrases(
     ]
     if down:
         parts.append(f"can't reach {listed(down)}")
-    load = trend(node, now, operations)
+    load = metric_trend(node, now, operations_per_second)
     if load.now > 0:
         parts.append(f"coordinates {load.now:.0f} operations per second")
     return parts

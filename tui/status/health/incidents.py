@@ -37,7 +37,7 @@ from tui.status.text.incident_summary import (
 )
 from tui.view.format import Tone, capitalized, counted, duration, joined, listed, with_verb
 from tui.view.model import ClusterView, NodeView
-from tui.view.series import mean, operations, recent, slowest_now_us
+from tui.view.series import mean, operations_per_second, recent_samples, slowest_now_us
 
 NOT_NOTICED: Final = "no peer suspects it yet"
 NAMED_MAX: Final = 60
@@ -629,8 +629,8 @@ def rates_clause(view: ClusterView, now: int) -> Finding | None:
         if view.load_failed:
             rate += f", {view.load_failed} failed"
     else:
-        live = [recent(n, now) for n in view.nodes.values() if is_live(n, now)]
-        total = sum(mean([operations(s) for s in samples]) for samples in live)
+        live = [recent_samples(n, now) for n in view.nodes.values() if is_live(n, now)]
+        total = sum(mean([operations_per_second(s) for s in samples]) for samples in live)
         if total < 0.5:
             return None
         rate = f"{total:,.0f} operations/s"

@@ -83,10 +83,12 @@ def sequence_diagram_of(story: Story, view: ClusterView) -> SequenceDiagram:
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
-    return _DIAGRAMS.get(story, (architecture, polled), lambda: _build(story, architecture, polled))
+    return _DIAGRAMS.get(
+        story, (architecture, polled), lambda: _build_diagram(story, architecture, polled)
+    )
 
 
-def _build(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
+def _build_diagram(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:
     if story.subject == "accusation":
         rows, roles = tuple(_failure_detection_rows(story, polled)), {}
     else:
@@ -227,7 +229,9 @@ class _OperationRowBuilder:
                 row, labels=labels, role="warn", topic="Hinted handoff", explanation=text
             )
         if arrow.kind in _RESULTS and self._result is not None:
-            return replace(row, labels=(self._result.outcome, "res"), role=_role_of(self._result))
+            return replace(
+                row, labels=(self._result.outcome, "res"), role=_outcome_colour_role(self._result)
+            )
         no_value = self._result is not None and self._result.outcome == "absent"
         if arrow.kind == "replicavalue" and no_value and not arrow.lost:
             text = (
@@ -248,7 +252,7 @@ class _OperationRowBuilder:
 
     def _outcome_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:
         count, nodes = len(result.replicas), joined(result.replicas)
-        if _role_of(result) == "bad":
+        if _outcome_colour_role(result) == "bad":
             text = (
                 f"{fact.node} ends the {result.kind} with the outcome “{result.outcome}”.",
                 f"{counted(count, 'node')} confirmed it within {latency(result.took_us)}.",
@@ -320,7 +324,7 @@ class _OperationRowBuilder:
             text += (f"The key has {result.siblings} siblings, which were written concurrently.",)
         labels = (f"{result.outcome}, {took}", result.outcome, result.outcome.split()[0])
         return SequenceRow(
-            fact, "reply", fact.node, CLIENT, labels, _role_of(result), "Response", text
+            fact, "reply", fact.node, CLIENT, labels, _outcome_colour_role(result), "Response", text
         )
 
     def _note_rows(self, fact: Fact) -> Iterator[SequenceRow]:
@@ -349,7 +353,7 @@ class _OperationRowBuilder:
                 pass
 
 
-def _role_of(result: OperationFinished) -> str:
+def _outcome_colour_role(result: OperationFinished) -> str:
     return "good" if result.outcome in ("ok", "absent") else "bad"
 
 

@@ -29,7 +29,7 @@ from cluster.facts import (
     SuspicionRaised,
 )
 from cluster.values.members import MemberState, NodeId
-from tui.status.stories.trace_index import TraceIndex, accused
+from tui.status.stories.trace_index import TraceIndex, suspected_member
 from tui.view.memo import IdentityCache
 
 LATE_US: Final = 400_000
@@ -200,7 +200,7 @@ def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
                 "exchange", root, root.node, "", _collect_effects(index, root), index, now
             )
         case payload:
-            about = accused(payload) or root.node
+            about = suspected_member(payload) or root.node
             facts = _failure_detection_facts(index, about, root)
             return _assemble_trace("accusation", root, about, "", facts, index, now)
 
@@ -265,7 +265,7 @@ def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
     reports = [
         fact
         for fact in index.suspicion_facts()
-        if abs(fact.at - root.at) <= EPISODE_US and accused(fact.payload) == subject
+        if abs(fact.at - root.at) <= EPISODE_US and suspected_member(fact.payload) == subject
     ]
     reports.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
     position = next((i for i, fact in enumerate(reports) if fact.hlc >= root.hlc), 0)
@@ -336,7 +336,7 @@ def story_roots(
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}
     for fact in index.suspicion_facts():
-        subject = accused(fact.payload)
+        subject = suspected_member(fact.payload)
         earliest = accusations.get(subject) if subject is not None else None
         if (
             subject is not None

@@ -54,7 +54,7 @@ def story_entries(
     The entry for `current` stays in the list even after its events have left the trace buffer.
     """
     entries = [
-        StoryEntry(_own_id(story), YOURS, operation_label_variants(operation_kind(story), story.key), "accent", story)
+        StoryEntry(_trace_id(story), YOURS, operation_label_variants(operation_kind(story), story.key), "accent", story)
         for story in retained.user_operations
         if story.began <= now
     ]  # fmt: skip
@@ -69,7 +69,10 @@ def story_entries(
     current_id = entry_id(current, retained) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
-        if name == current_id or next(_roots(index, retained, name, now), None) is not None:
+        if (
+            name == current_id
+            or next(_background_trace_roots(index, retained, name, now), None) is not None
+        ):
             entries.append(StoryEntry(name, BACKGROUND, (label,), role))
     return entries
 
@@ -83,8 +86,8 @@ def entry_id(story: Story, retained: SavedTraces) -> str:
             first = story.steps[0].fact.payload
             return first.kind if isinstance(first, MessageSent) else ""
         case "operation":
-            if any(_own_id(own) == _own_id(story) for own in retained.user_operations):
-                return _own_id(story)
+            if any(_trace_id(own) == _trace_id(story) for own in retained.user_operations):
+                return _trace_id(story)
             if retained.first_hint is not None and retained.first_hint.root == story.root:
                 return "hint"
             return "read" if operation_kind(story) == "get" else "write"
@@ -98,7 +101,7 @@ def open_entry(
     """
     if entry.story is not None:
         return entry.story
-    roots = _roots(index, retained, entry.id, now)
+    roots = _background_trace_roots(index, retained, entry.id, now)
     if entry.id not in _EXCHANGES:
         return best_example_trace(index, roots, now)
     root = next(roots, None)
@@ -110,11 +113,13 @@ def _detection_heading(story: Story) -> str:
     return f"{'FAILURE' if is_dead else 'SUSPICION'} OF {story.about}"
 
 
-def _own_id(story: Story) -> str:
+def _trace_id(story: Story) -> str:
     return f"{operation_kind(story)} {story.key}"
 
 
-def _roots(index: TraceIndex, retained: SavedTraces, name: str, now: int) -> Iterator[Fact]:
+def _background_trace_roots(
+    index: TraceIndex, retained: SavedTraces, name: str, now: int
+) -> Iterator[Fact]:
     """Find the completed traces of one kind of background traffic. Yield the first event of each
     trace, newest first.
     """

@@ -101,8 +101,8 @@ def refresh_saved_traces(
         return retained
     if not retained.at:
         memo_key = (now // REFRESH_US, key, retained.speed)
-        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _search(retained, view, now, key))  # fmt: skip
-    return _search(retained, view, now, key)
+        return _FROM_SCRATCH.of((view.trace, view.marks), memo_key, lambda: _find_traces_to_save(retained, view, now, key))  # fmt: skip
+    return _find_traces_to_save(retained, view, now, key)
 
 
 def count_played_rows(retained: SavedTraces, now: int) -> int:
@@ -141,13 +141,15 @@ def is_caused_by_split(story: Story, retained: SavedTraces) -> bool:
     return story.subject == "accusation" and 0 < retained.split_at <= story.began
 
 
-def _search(retained: SavedTraces, view: ClusterView, now: int, key: str) -> SavedTraces:
+def _find_traces_to_save(
+    retained: SavedTraces, view: ClusterView, now: int, key: str
+) -> SavedTraces:
     yours = retained.user_operations
     if key:
         searched = min(retained.at, now) - RECENT_US if key == retained.key else 0
         yours = _user_operation_traces(yours, TraceIndex(view.trace, searched), now, key)
     detection, first_hint = _detection_and_hint_traces(retained, view, now)
-    playing, since = _next_playing(retained, yours, view, now, key)
+    playing, since = _next_trace_to_play(retained, yours, view, now, key)
     split_at = _split_start_us(view, detection, now) if detection is not None else 0
     return SavedTraces(
         now, key, yours, detection, first_hint, playing, since, retained.speed, view.facts, split_at
@@ -226,11 +228,11 @@ def _detection_and_hint_traces(
             first_hint = None
         detection = _more_complete_trace(detection, story)
     if detection is not None and first_hint is None:
-        first_hint = _first_hint(index, detection, now)
+        first_hint = _first_hint_trace(index, detection, now)
     return detection, first_hint
 
 
-def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
+def _first_hint_trace(index: TraceIndex, detection: Story, now: int) -> Story | None:
     hints = (
         fact
         for fact in index.facts_between(detection.began, now - SETTLED_US)
@@ -244,7 +246,7 @@ def _first_hint(index: TraceIndex, detection: Story, now: int) -> Story | None:
     return None
 
 
-def _next_playing(
+def _next_trace_to_play(
     retained: SavedTraces, user_operations: tuple[Story, ...], view: ClusterView, now: int, key: str
 ) -> tuple[Story | None, int]:
     """Return the trace to replay and the start time of its playback.
@@ -255,7 +257,8 @@ def _next_playing(
     changed_at = next((m.at for m in reversed(view.marks) if m.at + _AFTER_CHANGE_US <= now), 0)
     playing, since = retained.playing, retained.playing_since
     running = (
-        playing is not None and since <= now < since + _play_time(playing, view) * retained.speed
+        playing is not None
+        and since <= now < since + _playback_duration_us(playing, view) * retained.speed
     )
     shown_key = format_key(key.encode(errors="replace"))
     own = [
@@ -284,7 +287,7 @@ def _next_playing(
     return story or _fallback_trace(TraceIndex(view.trace), since, changed_at, now), since
 
 
-def _play_time(story: Story, view: ClusterView) -> int:
+def _playback_duration_us(story: Story, view: ClusterView) -> int:
     """Return how long a trace is shown, in microseconds.
 
     Background exchanges have no minimum time, so that a client operation soon replaces them.

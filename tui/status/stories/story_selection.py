@@ -75,7 +75,7 @@ ZOOM_LEAST: Final = 5
 """Minimum number of steps in a zoomed diagram."""
 
 
-def keep_stories(
+def update_saved_traces(
     selection: TraceSelection,
     view: ClusterView,
     now: int,
@@ -258,10 +258,10 @@ def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> S
     story = selection.story
     if story is None or story.began > now:
         if selection.only is not None:
-            return _latest(
+            return _latest_matching_trace(
                 index, _refreshed_saved_traces(view, now, selection), now, selection.only
             )
-        return _most_relevant(
+        return _most_relevant_trace(
             view, _refreshed_saved_traces(view, now, selection), now
         ) or default_trace(index, now)
     root = index.fact(story.root)
@@ -276,7 +276,7 @@ def _refreshed_saved_traces(view: ClusterView, now: int, selection: TraceSelecti
     return refresh_saved_traces(selection.kept, view, now, selection.kept.key)
 
 
-def _most_relevant(view: ClusterView, retained: SavedTraces, now: int) -> Story | None:
+def _most_relevant_trace(view: ClusterView, retained: SavedTraces, now: int) -> Story | None:
     """Return the trace of the user's last operation or of a recent failure, whichever is newer.
 
     If there is neither, return the trace that is being replayed.
@@ -353,7 +353,9 @@ def _matching_trace_roots(index: TraceIndex, now: int, topic: StoryTopic | None)
     return story_roots(index, now) if topic is None else story_roots(index, now, ONLY_MAX, topic)
 
 
-def _latest(index: TraceIndex, retained: SavedTraces, now: int, topic: StoryTopic) -> Story | None:
+def _latest_matching_trace(
+    index: TraceIndex, retained: SavedTraces, now: int, topic: StoryTopic
+) -> Story | None:
     """Return the latest complete trace that matches the filter."""
     if roots := _matching_trace_roots(index, now - SETTLED_US, topic):
         return build_story(index, roots[0], now)

@@ -60,7 +60,7 @@ _INDEXES: Final = IdentityCache[_ChunkIndex](CHUNKS_MAX + 8)
 _TAIL_INDEXES: Final = IdentityCache[_ChunkIndex](2)
 
 
-def _index(facts: tuple[Fact, ...]) -> _ChunkIndex:
+def _build_chunk_index(facts: tuple[Fact, ...]) -> _ChunkIndex:
     times = [fact.at for fact in facts]
     index = _ChunkIndex(facts, {}, {}, {}, {}, {}, {}, [], {}, min(times), max(times))
     by_id, effects = index.by_id, index.effects
@@ -82,7 +82,7 @@ def _index(facts: tuple[Fact, ...]) -> _ChunkIndex:
             index.keyed.setdefault(payload.key, []).append(fact)
             if isinstance(payload, OperationFinished):
                 index.ends[fact.node, fact.epoch, payload.number] = fact
-        elif accused(payload) is not None:
+        elif suspected_member(payload) is not None:
             index.accusing.append(fact)
     return index
 
@@ -90,7 +90,7 @@ def _index(facts: tuple[Fact, ...]) -> _ChunkIndex:
 _KEYED: Final = (OperationFinished, SiblingsKept, ReadRepaired, HintStored)
 
 
-def accused(payload: Payload) -> NodeId | None:
+def suspected_member(payload: Payload) -> NodeId | None:
     """Return the member that a fact reports as unresponsive, suspect or dead, or None for any other
     fact.
     """
@@ -112,12 +112,16 @@ class TraceIndex:
         """Index the trace. Chunks that are older than `since` may be left out, which saves unpacking them."""
         self._parts: list[_ChunkIndex] = []
         for chunk in reversed(trace.chunks):
-            part = _INDEXES.get(chunk, None, lambda chunk=chunk: _index(tuple(chunk.facts())))
+            part = _INDEXES.get(
+                chunk, None, lambda chunk=chunk: _build_chunk_index(tuple(chunk.facts()))
+            )
             self._parts.insert(0, part)
             if part.until < since:
                 break
         if trace.tail:
-            self._parts.append(_TAIL_INDEXES.get(trace.tail, None, lambda: _index(trace.tail)))
+            self._parts.append(
+                _TAIL_INDEXES.get(trace.tail, None, lambda: _build_chunk_index(trace.tail))
+            )
 
     def facts_between(self, since: int, until: int) -> Iterator[Fact]:
         """Yield the facts of a period, including both ends, in the order in which they were received."""

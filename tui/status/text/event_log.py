@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.analysis.incidents.member_views import find_successors
+from cluster.analysis.incidents.member_views import find_replacement_masters
 from cluster.facts import FaultHealed, FaultInjected
 from cluster.values.faults import FAULTS, FaultKind
 from cluster.values.members import MemberState, NodeId, natural_order
@@ -129,7 +129,7 @@ def nodes_joined_text(names: Sequence[NodeId]) -> str:
 
 def slots_phrase(before: RingTable | None, after: RingTable, node: NodeId) -> Phrase:
     """Describe a change in a node's table of masters and replicas."""
-    if successors := find_successors(before, after):
+    if successors := find_replacement_masters(before, after):
         clauses = [
             f"took over the slots of {old}" if new == node else f"saw {new} take over from {old}"
             for old, new in sorted(successors.items())

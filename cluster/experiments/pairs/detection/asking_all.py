@@ -73,12 +73,12 @@ def compare_failure_detector_load(run: PairRun) -> PairOutcome:
         claims=(
             check(
                 "all-to-all: doubling the cluster doubles the load per node",
-                (_growth(*mesh), ">=", 2, "times as many"),
+                (_load_growth_factor(*mesh), ">=", 2, "times as many"),
                 of=(sum(load.messages for load in mesh), "messages"),
             ),
             check(
                 "SWIM: doubling the cluster barely changes the load per node",
-                (_growth(*swim), "<=", 1.3, "times as many"),
+                (_load_growth_factor(*swim), "<=", 1.3, "times as many"),
                 of=(sum(load.messages for load in swim), "messages"),
             ),
             check(
@@ -90,7 +90,7 @@ def compare_failure_detector_load(run: PairRun) -> PairOutcome:
     )
 
 
-def _growth(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
+def _load_growth_factor(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
     return (
         round(large_cluster.rate_per_node / small_cluster.rate_per_node, 2)
         if small_cluster.messages
@@ -114,7 +114,7 @@ def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[F
         ),
         Figure(
             "growth in load per node",
-            _growth(small_cluster, large_cluster),
+            _load_growth_factor(small_cluster, large_cluster),
             "times as many",
             code="growth",
         ),

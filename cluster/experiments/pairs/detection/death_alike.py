@@ -84,8 +84,8 @@ def compare_detection_times(run: PairRun) -> PairOutcome:
     """Measure how quickly the cluster detects four kinds of node failure. The first run uses the
     same timeout for every kind. The second run detects crashed processes sooner.
     """
-    uniform = _detect_all(run, "wrong", UNIFORM_TIMEOUT)
-    adaptive = _detect_all(run, "right", QUIET)
+    uniform = _measure_detection_times(run, "wrong", UNIFORM_TIMEOUT)
+    adaptive = _measure_detection_times(run, "right", QUIET)
     silent = [time for kind, time in adaptive.items() if kind != KILL]
     suspicion_s = in_seconds(QUIET.membership.suspicion_min_us)
     survivors = (NODES - 1, "survivors")
@@ -162,7 +162,9 @@ def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
     )
 
 
-def _detect_all(run: PairRun, variant: Variant, config: Config) -> dict[str, DetectionTime]:
+def _measure_detection_times(
+    run: PairRun, variant: Variant, config: Config
+) -> dict[str, DetectionTime]:
     rng = Random(f"{run.seed}/death alike")  # verbatim
     phase = rng.randrange(config.membership.probe_period_us)
     times: dict[str, DetectionTime] = {}

@@ -55,9 +55,13 @@ def run_broken_link_experiment(run: PairRun) -> PairOutcome:
     only directly with also pinging through other nodes. The direct case runs both with and without
     a suspicion period.
     """
-    direct = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE)))
-    with_suspicion = _break_link(PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE)))
-    indirect = _break_link(PairCluster(run, "right", NODES))
+    direct = _measure_broken_link(
+        PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE))
+    )
+    with_suspicion = _measure_broken_link(
+        PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE))
+    )
+    indirect = _measure_broken_link(PairCluster(run, "right", NODES))
     possible_deaths = (2 * (NODES - 1), "observer-node pairs")
     missed = (indirect.missed, "pings missed")
     return PairOutcome(
@@ -129,7 +133,7 @@ def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Figure, ...]:
     )
 
 
-def _break_link(cluster: PairCluster) -> BrokenLinkResult:
+def _measure_broken_link(cluster: PairCluster) -> BrokenLinkResult:
     result = BrokenLinkResult()
     cluster.run(SECOND)
     beliefs = SuspicionRecorder(cluster.world)

@@ -44,7 +44,7 @@ from cluster.sim.cluster import NotReachedError
 from cluster.sim.simulator import Host
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
-from cluster.values.versions import Record, merkle_leaf_index, position
+from cluster.values.versions import Record, merkle_leaf_index, scan_position
 
 REPAIR_KEYS: Final = 1_000
 CHANGED: Final = 10
@@ -233,7 +233,7 @@ class _BackupRestoreExperiment:
             )
         leaves = cluster.world.config.repair.tree_leaves
         leaf_sizes = Counter(
-            (partition, merkle_leaf_index(position(key), leaves))
+            (partition, merkle_leaf_index(scan_position(key), leaves))
             for partition, key in cluster.world.host(self._replica).disk.record_keys()
         )
         result.largest_leaf = max(leaf_sizes.values())

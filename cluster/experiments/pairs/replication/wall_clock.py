@@ -28,7 +28,7 @@ from cluster.sim.cluster import NotReachedError
 from cluster.store.ring import partition_of
 from cluster.values.crdt import LwwSet, SetAdd
 from cluster.values.members import NodeId
-from cluster.values.typed_records import typed
+from cluster.values.typed_records import type_and_value
 
 ADDITIONS_PER_CLIENT: Final = 40
 """Number of elements that each client adds, one at a time."""
@@ -46,14 +46,14 @@ class AdditionsResult(Struct):
     """Number of surviving additions that were made on the node with the fast clock."""
 
 
-def run_wall_clock(run: PairRun) -> PairOutcome:
+def run_clock_skew_experiment(run: PairRun) -> PairOutcome:
     """Run an experiment in which clients concurrently add elements to a set. It compares storing
     the set as a last-write-wins value with storing it as an add-wins CRDT. The last-write-wins case
     runs both with and without clock skew.
     """
-    clock = _add_all(run, "wrong", ahead_us=AHEAD_US)
-    agreeing = _add_all(run, "wrong", ahead_us=0)
-    dots = _add_all(run, "right", ahead_us=AHEAD_US)
+    clock = _measure_set_additions(run, "wrong", ahead_us=AHEAD_US)
+    agreeing = _measure_set_additions(run, "wrong", ahead_us=0)
+    dots = _measure_set_additions(run, "right", ahead_us=AHEAD_US)
     return PairOutcome(
         wrong=(
             *_set_addition_metrics(clock),
@@ -147,14 +147,14 @@ def _parse_set_elements(response: Response) -> list[str]:
     """
     if not isinstance(response, ReadResponse):
         raise NotReachedError(f"the set could not be read: {response}")
-    typed_value = typed(response.versions)
+    typed_value = type_and_value(response.versions)
     if typed_value is None:
         return []
     _, value = typed_value
     return [str(element) for element in value] if isinstance(value, list) else str(value).split(",")
 
 
-def _add_all(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResult:
+def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> AdditionsResult:
     cluster = PairCluster(run, variant, NODES)
     if ahead_us:
         _set_clock_ahead(cluster, ahead_us)
@@ -210,5 +210,5 @@ WALL_CLOCK: Final = Pair(
     12,
     "Don't resolve conflicts with wall-clock timestamps.",
     "Do use CRDTs, which merge concurrent updates.",
-    run_wall_clock,
+    run_clock_skew_experiment,
 )

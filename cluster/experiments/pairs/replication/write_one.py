@@ -55,10 +55,10 @@ class DiskLossResult(Struct):
     slowest_us: int
 
 
-def run_write_one(run: PairRun, key_count: int = KEYS) -> PairOutcome:
+def run_disk_loss_experiment(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     """Compare how many writes a disk failure loses with write quorums of 1 and 2."""
-    w1 = _lose_disk(run, "wrong", 1, key_count)
-    w2 = _lose_disk(run, "right", 2, key_count)
+    w1 = _measure_disk_loss(run, "wrong", 1, key_count)
+    w2 = _measure_disk_loss(run, "right", 2, key_count)
     return PairOutcome(
         wrong=_disk_loss_metrics(w1),
         right=_disk_loss_metrics(w2),
@@ -101,7 +101,9 @@ def _disk_loss_metrics(result: DiskLossResult) -> tuple[Figure, ...]:
     )
 
 
-def _lose_disk(run: PairRun, variant: Variant, write_quorum: int, key_count: int) -> DiskLossResult:
+def _measure_disk_loss(
+    run: PairRun, variant: Variant, write_quorum: int, key_count: int
+) -> DiskLossResult:
     cluster = PairCluster(run, variant, NODES)
     world = cluster.world
     rng = Random(f"{run.seed}/write-one")
@@ -171,5 +173,5 @@ WRITE_ONE: Final = Pair(
     9,
     "Don't acknowledge a write that is on only one disk.",
     "Do use write and read quorums with R + W > N.",
-    run_write_one,
+    run_disk_loss_experiment,
 )

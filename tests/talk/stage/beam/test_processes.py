@@ -43,7 +43,7 @@ async def test_beam_nodes_execute_commands() -> None:
     cluster = BeamCluster()
     try:
         await cluster.perform(("crash", "room-11"))
-        cluster.take()
+        cluster.take_new_facts()
         assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
         for words in (("partition", "n1"), ("heal",), ("kill", "n3")):
             await cluster.perform(words)

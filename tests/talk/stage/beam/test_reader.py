@@ -154,7 +154,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     for words in (("link",), ("kill", "n3"), ("pause", "n2")):
         await cluster.perform(words)
     cluster.pass_time(90_000_000)
-    cluster.take()
+    cluster.take_new_facts()
     assert "Elixir 1.14" in cluster.result.recorded
     assert cluster.result.stop is not None
     assert 45 <= cluster.result.stop.after_s <= 80

@@ -31,7 +31,7 @@ from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.messages import screen as flow
 from tui.screens.messages.screen import describe_cause
-from tui.screens.messages.true_scale import lay_out_story, untraced
+from tui.screens.messages.true_scale import lay_out_story, untraced_message_lines
 from tui.status.stories.story import STEPS_MAX, Story, TraceStep
 from tui.status.stories.story_selection import TraceSelection, displayed_trace, select_adjacent_step
 from tui.status.stories.trace_index import TraceIndex
@@ -205,7 +205,7 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     scene = scene_at(DEAD)
     story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
-    ways = untraced(story)
+    ways = untraced_message_lines(story)
     told = {
         (step.fact.payload.reporter, step.fact.node)
         for step in story.steps

@@ -37,7 +37,7 @@ from tui.screens.chrome.painter import paint_chrome
 from tui.screens.panels.claims import measure_claims
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import displayed_incident
-from tui.screens.recovery.chart import incident_time_axis, stage_time_limits_us, whole_parts
+from tui.screens.recovery.chart import clauses_that_fit, incident_time_axis, stage_time_limits_us
 from tui.screens.recovery.screen import paint
 from tui.status.health.verdict import brief_verdict
 from tui.status.state.agreement import agreement
@@ -193,9 +193,11 @@ def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
 
 
 def test_long_note_is_truncated_at_a_comma() -> None:
-    assert whole_parts("late: no answer at 0.57 s, seen by n3", 30) == "late: no answer at 0.57 s"
-    assert whole_parts("no answer at all", 10) == "no answer…"
-    assert whole_parts("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
+    assert (
+        clauses_that_fit("late: no answer at 0.57 s, seen by n3", 30) == "late: no answer at 0.57 s"
+    )
+    assert clauses_that_fit("no answer at all", 10) == "no answer…"
+    assert clauses_that_fit("3 hints, waiting for n1, n2, n3 and n5", 26) == "3 hints"
 
 
 @pytest.mark.wording

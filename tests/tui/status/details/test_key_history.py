@@ -28,7 +28,7 @@ from tui.status.details.key_detail import (
     KEY_CHARS_MAX,
     KEY_EVENTS_MAX,
     count_replaced_values,
-    history,
+    key_history,
     key_in_facts,
 )
 from tui.view.key_inspection import Inspection, KeyCopy
@@ -97,7 +97,7 @@ def test_key_history_matches_golden_file(width: int, height: int) -> None:
 @pytest.mark.wording
 def test_wording_of_the_history() -> None:
     assert any("2 older values replaced" in row for row in shown(scene()))
-    lines = history(copies(), trace(), KEY, DEAD)
+    lines = key_history(copies(), trace(), KEY, DEAD)
     assert [line.text for line in lines] == [
         '"red" stored on n5 n1',
         "stored a hint for n4",
@@ -110,13 +110,13 @@ def test_wording_of_the_history() -> None:
 
 
 def test_the_history_is_in_order_of_time() -> None:
-    times = [line.at for line in history(copies(), trace(), KEY, DEAD)]
+    times = [line.at for line in key_history(copies(), trace(), KEY, DEAD)]
     assert len(times) == 7
     assert times == sorted(times)
 
 
 def test_history_omits_future_events() -> None:
-    lines = history((), trace(), KEY, WRITTEN + 10 * MS)
+    lines = key_history((), trace(), KEY, WRITTEN + 10 * MS)
     assert [line.node for line in lines] == [N1, N1]
 
 
@@ -130,7 +130,7 @@ def test_replaced_values_are_counted() -> None:
 @pytest.mark.wording
 def test_replaced_value_names_the_replica_that_replaced_it() -> None:
     newer = KeyCopy(N4, DEAD, CopyShown("n4", True, {"n1.1f.1": 4}, ()))
-    (red, _) = history((*copies(), newer), Trace(), KEY, DEAD)
+    (red, _) = key_history((*copies(), newer), Trace(), KEY, DEAD)
     assert red.text == '"red" stored on n5 n1, replaced on n4'
 
 
@@ -152,7 +152,7 @@ def test_the_history_of_a_busy_key_is_bounded() -> None:
     doing: list[tuple[int, NodeId, Payload]] = [
         (WRITTEN + i * MS, N1, ReadRepaired(KEY, (N5,))) for i in range(3 * KEY_EVENTS_MAX)
     ]
-    assert len(history((), trace(doing), KEY, DEAD)) == KEY_EVENTS_MAX
+    assert len(key_history((), trace(doing), KEY, DEAD)) == KEY_EVENTS_MAX
 
 
 @pytest.mark.wording
@@ -170,7 +170,7 @@ def test_long_key_is_matched_by_its_shortened_form() -> None:
     long = "k" * (KEY_CHARS_MAX + 9)
     doing: list[tuple[int, NodeId, Payload]] = [(WRITTEN, N1, SiblingsKept(key_in_facts(long), 2))]
     assert len(key_in_facts(long)) == KEY_CHARS_MAX
-    assert len(history((), trace(doing), long, DEAD)) == 1
+    assert len(key_history((), trace(doing), long, DEAD)) == 1
 
 
 def test_history_includes_packed_trace_chunks() -> None:
@@ -179,7 +179,7 @@ def test_history_includes_packed_trace_chunks() -> None:
         teller.say(N1, WRITTEN + i * MS, ReadRepaired(KEY if i == 3 else "other", (N5,)))
     packed = extend_trace(Trace(), teller.sorted())
     assert packed.chunks
-    assert [line.at for line in history((), packed, KEY, DEAD)] == [WRITTEN + 3 * MS]
+    assert [line.at for line in key_history((), packed, KEY, DEAD)] == [WRITTEN + 3 * MS]
 
 
 @pytest.mark.slow

@@ -10,10 +10,10 @@ from cluster.values.snapshot import EngineInfo
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.fold.fold import fold
 from tui.sources.poll_facts import PollDiffer
-from tui.status.details.metrics import throughput
+from tui.status.details.metrics import throughput_curves
 from tui.status.health.findings import findings
 from tui.view.model import ClusterView
-from tui.view.series import fill_gaps, node_series, operations, recent
+from tui.view.series import fill_gaps, node_series, operations_per_second, recent_samples
 
 POLL_US = 450_000
 NAMES = [NodeId(name) for name in ("r1", "r2", "r3")]
@@ -37,16 +37,16 @@ def test_charts_have_no_gaps_between_turns(columns: int) -> None:
     view = poll_in_turns(160)
     # The first slots can precede a node's first sample in the chart.
     start = columns // 10
-    assert set(throughput(view, view.at, columns)[0].values[start:]) == {60.0}
+    assert set(throughput_curves(view, view.at, columns)[0].values[start:]) == {60.0}
     for node in view.nodes.values():
-        assert set(node_series(node, view.at, columns, operations)[start:]) == {20.0}
+        assert set(node_series(node, view.at, columns, operations_per_second)[start:]) == {20.0}
 
 
 def test_last_sample_is_recent_until_the_next_one_is_overdue() -> None:
     node = poll_in_turns(9).nodes[NAMES[0]]
     last = node.samples[-1]
-    assert recent(node, last.at + 1_300_000) == [last]
-    assert recent(node, last.at + 3_000_000) == []
+    assert recent_samples(node, last.at + 1_300_000) == [last]
+    assert recent_samples(node, last.at + 3_000_000) == []
 
 
 def test_longer_gap_is_not_filled() -> None:

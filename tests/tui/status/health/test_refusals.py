@@ -160,8 +160,8 @@ def test_write_outage_is_measured_although_reads_succeed() -> None:
         operation = log.begin_operation("write" if write else "read", "k", at)
         log.end(operation, "failed" if write and at >= SECOND else "ok", at + 5 * MS)
     now = 10 * SECOND
-    assert log.running.longest_outage(now).us < 2 * SECOND
-    assert log.writing.longest_outage(now).us > 8 * SECOND
+    assert log.running.longest_outage(now).duration_us < 2 * SECOND
+    assert log.writing.longest_outage(now).duration_us > 8 * SECOND
 
 
 def test_failures_reported_by_nodes_raise_an_alarm() -> None:

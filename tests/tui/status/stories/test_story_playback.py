@@ -27,8 +27,8 @@ from tui.status.stories.story_selection import (
     apply_trace_click,
     apply_trace_shortcut,
     displayed_trace,
-    keep_stories,
     selected_row_index,
+    update_saved_traces,
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.model import ClusterView, TimelineMark
@@ -103,9 +103,9 @@ def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
 
 
 def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
-    look = keep_stories(EMPTY_SELECTION, *view(), KEY.decode())
+    look = update_saved_traces(EMPTY_SELECTION, *view(), KEY.decode())
     seen, now = before_the_failure()
-    look = keep_stories(look, seen, now, KEY.decode())
+    look = update_saved_traces(look, seen, now, KEY.decode())
     entries = story_entries(TraceIndex(seen.trace), look.kept, now, None)
     stories = [
         displayed_trace(seen, now, look),
@@ -128,7 +128,7 @@ def test_down_visits_every_row_and_holds_the_story() -> None:
 
 
 def test_right_visits_each_group_of_the_list_and_returns() -> None:
-    look = keep_stories(EMPTY_SELECTION, *view(), "")
+    look = update_saved_traces(EMPTY_SELECTION, *view(), "")
     visited: list[str] = []
     while not visited or visited[-1] != "detection":
         look = press(look, "right")
@@ -150,7 +150,7 @@ def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
 def test_clicks_select_a_story_and_a_step() -> None:
     seen, now = view()
     look = apply_trace_click(
-        keep_stories(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
+        update_saved_traces(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
     )
     assert look is not None
     assert look.story is not None
