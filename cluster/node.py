@@ -207,9 +207,9 @@ class Node:
     def handle(self, event: Input, now: int) -> list[Effect]:
         """Process one input at the time `now`, in microseconds, and return the effects to perform."""
         out = self._out
-        out.begin(now)
+        out.start_input(now)
         if self._records.held:
-            self._records.begin()
+            self._records.clear()
         self._input_handlers[type(event)](event)
         if (
             self._roster.version != self._checked_version
@@ -469,13 +469,13 @@ class Node:
             case SnapshotQuery():
                 self._out.reply(event.id, self._out.make_private_fact(self._report.snapshot()))
             case RoomRequest() | RoomsQuery() as request:
-                self.rooms.request(event.id, request)
+                self.rooms.handle_request(event.id, request)
             case WorkerReport() as report:
                 self.rooms.on_worker_report(event.id, report)
             case FlowCommand() | FlowStop() | FlowQuery() as request:
-                self._out.reply(event.id, self.flows.request(request))
+                self._out.reply(event.id, self.flows.handle_request(request))
             case request:
-                self.topics.request(event.id, request)
+                self.topics.handle_request(event.id, request)
                 self.rooms.on_subscribers_changed()
 
     def _handle_drain_request(self, request_id: RequestId, *, draining: bool) -> None:
@@ -548,7 +548,7 @@ class Node:
             "pulse": self._on_metrics_timer,
             "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
-            "ring": lambda _timer, _late: self.placement.settle(),
+            "ring": lambda _timer, _late: self.placement.rebuild_ring(),
             "nack": lambda timer, _late: self.prober.proxy_ping_timed_out(int(timer[1])),
             "reap": lambda _timer, _late: self.reaper.tick(),
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),

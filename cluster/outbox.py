@@ -85,7 +85,7 @@ class Outbox:
 
     # --- per-input state ---------------------------------------------------------------------
 
-    def begin(self, now: int) -> None:
+    def start_input(self, now: int) -> None:
         self.now = now
         self._cause = ()
 
@@ -109,7 +109,7 @@ class Outbox:
         return previous
 
     @property
-    def cause(self) -> tuple[FactId, ...]:
+    def current_causes(self) -> tuple[FactId, ...]:
         return self._cause
 
     @property

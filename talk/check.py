@@ -214,7 +214,7 @@ async def _run_slide(performance: Performance, on_step: Callable[[Performance], 
 
 def _has_pending_deadline(performance: Performance) -> bool:
     return performance.slide_claims is not None and any(
-        j.deadline for j in performance.slide_claims.open
+        j.deadline for j in performance.slide_claims.undecided_claims
     )
 
 

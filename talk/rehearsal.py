@@ -203,7 +203,7 @@ class Rehearsal:
         self._write_marker(LEFT, outcome.left)
 
     def _write_marker(self, label: str, now: int) -> None:
-        self._write(lambda: self._recorder.note(label, KIND, now))
+        self._write(lambda: self._recorder.add_mark(label, KIND, now))
         self._last_us = max(self._last_us, now + self._offset_us)
 
     def _write(self, write: Callable[[], None]) -> None:

@@ -145,7 +145,7 @@ class _ValueNumbering:
     def __init__(self) -> None:
         self._numbers: dict[object, int] = {}
 
-    def of(self, value: object) -> int:
+    def number_for(self, value: object) -> int:
         return self._numbers.setdefault(_to_hashable(value), len(self._numbers) + 1)
 
 
@@ -187,9 +187,9 @@ def export_registers(history: list[JepsenOp]) -> ElleFile:
 
     def encode_value(op: JepsenOp) -> object:
         if op.f == "write":
-            return [["w", op.key, numbers.of(op.value)]]
+            return [["w", op.key, numbers.number_for(op.value)]]
         value = op.value if op.kind == "ok" else NOTHING
-        return [["r", op.key, NOTHING if value is NOTHING else numbers.of(value)]]
+        return [["r", op.key, NOTHING if value is NOTHING else numbers.number_for(value)]]
 
     included = [
         op for op in history if op.key not in excluded_keys and op.index not in sibling_reads
@@ -204,10 +204,10 @@ def export_set(history: list[JepsenOp], key: str) -> ElleFile:
 
     def encode_value(op: JepsenOp) -> object:
         if op.f == "add":
-            return numbers.of(op.value)
+            return numbers.number_for(op.value)
         if op.kind != "ok":
             return NOTHING
-        return [numbers.of(element) for element in cast("list[object]", op.value or [])]
+        return [numbers.number_for(element) for element in cast("list[object]", op.value or [])]
 
     has_removals = any(op.f == "remove" for op in history)
     included = [] if has_removals else [op for op in history if op.f in ("add", "read")]

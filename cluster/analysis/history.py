@@ -63,7 +63,7 @@ class ClientOperation(Struct):
     """
 
     @property
-    def changes(self) -> bool:
+    def is_mutation(self) -> bool:
         return self.kind != "read"
 
     @property
@@ -71,7 +71,7 @@ class ClientOperation(Struct):
         """Whether the operation might have taken effect."""
         return self.outcome != "failed"
 
-    def plain(self) -> ClientOperation:
+    def as_base_operation(self) -> ClientOperation:
         """Return a copy of the operation as a plain `ClientOperation`, for storage or transmission.
         Any fields that a subclass added are omitted.
         """
@@ -120,7 +120,7 @@ class OperationLog(Generic[Recorded]):
         if not operation.value and operation.kind in ("write", "add"):
             operation.value = f"w{operation.number}"
         self.operations[operation.number] = self._pending[operation.number] = operation
-        if operation.changes:
+        if operation.is_mutation:
             self.changes.setdefault(operation.key, []).append(operation)
         if operation.kind == "write":
             self._writers[operation.key, operation.value] = operation
@@ -146,7 +146,7 @@ class OperationLog(Generic[Recorded]):
         self.complete = False
         del self.operations[operation.number]
         self._writers.pop((operation.key, operation.value), None)
-        if operation.changes:
+        if operation.is_mutation:
             key_changes = self.changes[operation.key]
             key_changes.remove(operation)
             if not key_changes:
@@ -156,7 +156,9 @@ class OperationLog(Generic[Recorded]):
         """Return the operation that wrote `value` to `key`, or None if there is none."""
         return self._writers.get((key, value))
 
-    def seen(self, key: str, values: Iterable[str], *, deleted: bool = False) -> tuple[int, ...]:
+    def writes_that_produced(
+        self, key: str, values: Iterable[str], *, deleted: bool = False
+    ) -> tuple[int, ...]:
         """Return the operation numbers of the writes that produced `values`, which a client has
         read from `key`.
 
@@ -174,7 +176,7 @@ class OperationLog(Generic[Recorded]):
         ignore reads.
         """
         pending = self._pending.values()
-        return next((op.invoked for op in pending if op.changes or not writes_only), None)
+        return next((op.invoked for op in pending if op.is_mutation or not writes_only), None)
 
     def counts(self) -> dict[str, int]:
         """Return the number of operations with each outcome, and the number that are pending."""

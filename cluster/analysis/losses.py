@@ -80,7 +80,7 @@ class KeyHistory:
     ) -> None:
         ordered = sorted(operations, key=lambda op: (op.invoked, op.number))
         self.key = ordered[0].key if ordered else ""
-        self.writes = [op for op in ordered if op.changes]
+        self.writes = [op for op in ordered if op.is_mutation]
         self.reads = [op for op in ordered if op.kind == "read" and op.outcome == "ok"]
         self.acknowledged = [op for op in self.writes if op.outcome == "ok"]
         self._complete = complete
@@ -93,7 +93,7 @@ class KeyHistory:
         self._deletes_at = [op.invoked for op in deletes]
         self._resolution = _Siblings(self.writes, deletes) if siblings else _LastWriteWins(deletes)
 
-    def lost(self, final_values: Sequence[str]) -> list[LostWrite]:
+    def find_lost_writes(self, final_values: Sequence[str]) -> list[LostWrite]:
         """Return the acknowledged writes to this key that were lost. `final_values` contains the key's
         values at the end of the run.
         """

@@ -175,7 +175,7 @@ def _check_writes(history: RunHistory) -> _WriteCheckResults:
         if final is None:
             checks.unread += len(key_history.acknowledged)
         else:
-            checks.lost += key_history.lost(final)
+            checks.lost += key_history.find_lost_writes(final)
         checks.stale += key_history.find_stale_reads()
         checks.unexplained += key_history.unexplained_values(final)
     return checks

@@ -36,7 +36,7 @@ class Tokens:
 
     def __init__(self, path: Path) -> None:
         self._file = SecretFile(path)
-        self._tokens = self._read()
+        self._tokens = self._read_token_file()
         self._unreadable = False
         """Whether the last attempt to read the file failed, for example for lack of file
         descriptors.
@@ -45,7 +45,7 @@ class Tokens:
         """The task of each open feed, with the request that opened it and the scope that it needs."""
         self._recheck: asyncio.TimerHandle | None = None
 
-    def _read(self) -> list[tuple[bytes, int]]:
+    def _read_token_file(self) -> list[tuple[bytes, int]]:
         """Return each token with the index of its scope in `RIGHTS`."""
         tokens: list[tuple[bytes, int]] = []
         for line in self._file.lines():
@@ -120,7 +120,7 @@ class Tokens:
         if not changed and not self._unreadable:
             return
         try:
-            self._tokens = self._read()
+            self._tokens = self._read_token_file()
         except SecretError as error:
             self._unreadable = error.kind == "file-unreadable"
             if changed:

@@ -180,12 +180,12 @@ class Lab:
         if self._fork_server is not None:
             self._cleanup.register(self._fork_server.pid)
         if not self.options.data:
-            self._cleanup.directory(self.root)
+            self._cleanup.register_directory(self.root)
         try:
-            nodes = [self.nodes.new() for _ in range(self.options.nodes)]
+            nodes = [self.nodes.create_node() for _ in range(self.options.nodes)]
             if self.options.reopen:
                 stored = stored_member_numbers(self.root)
-                nodes += [self.nodes.new(n) for n in stored if n > self.options.nodes]
+                nodes += [self.nodes.create_node(n) for n in stored if n > self.options.nodes]
             await _wait_for_unlocked_directories(nodes)
             self._check_not_stopped()
             _make_directory(self.root)
@@ -264,14 +264,14 @@ class Lab:
 
     def http_addresses_by_node(self) -> dict[NodeId, Address]:
         """Return the HTTP address of each node that is running or paused."""
-        present = self.nodes.present()
+        present = self.nodes.not_departed()
         return {node.name: node.http_address for node in present if node.process is not None}
 
     def addresses(self) -> tuple[NodeAddresses, ...]:
         """Return the addresses of the cluster's nodes, including nodes that are down. Nodes that
         have left or were never started are omitted.
         """
-        present = self.nodes.present()
+        present = self.nodes.not_departed()
         return tuple(
             NodeAddresses(s.name, s.gossip, s.http_address)
             for s in present
@@ -325,7 +325,7 @@ class Lab:
 
     async def add(self) -> str:
         """Start an additional node with an unused name, and return a status message."""
-        node = self.nodes.new()
+        node = self.nodes.create_node()
         try:
             await self._run_all([self._start_node(node, self.nodes.seed_addresses_for(node.name))])
         except BaseException:
@@ -501,7 +501,7 @@ class Lab:
         node.failure = process.failure
         node.process = None
         if self._cleanup is not None:
-            self._cleanup.forget(process.pid)
+            self._cleanup.unregister(process.pid)
         self._facts.emit(ProcessObserved(node.name, "gone", process.pid, node.http_address))
         node.gone.set()
 

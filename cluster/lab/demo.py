@@ -168,7 +168,7 @@ class Demo:
             case "lose", (percent,) if percent.isdecimal():
                 return await self.lab.links.set_packet_loss(int(percent))
             case "slow", (name, late_ms) if late_ms.isdecimal():
-                return await self.lab.links.slow(name, int(late_ms))
+                return await self.lab.links.set_packet_delay(name, int(late_ms))
             case _:
                 raise LabError(
                     f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
@@ -245,7 +245,7 @@ class Demo:
                 kind="room-state-unknown",
             )
         keep, acknowledged = self._quizzes[room]
-        remaining = await self.players.count(room)
+        remaining = await self.players.count_answers(room)
         self._facts.emit(RoomCounted(room, keep, acknowledged, remaining))
         return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
 

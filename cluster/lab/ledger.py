@@ -56,14 +56,14 @@ class AnswerLedger:
         """Record that a write was sent, so that a read may return its value."""
         self._possible[key] = self._possible.get(key, frozenset()) | {value}
 
-    def acknowledged(self, key: str, value: bytes) -> None:
+    def record_acknowledged(self, key: str, value: bytes) -> None:
         """Record that a write was acknowledged and replaces the previous value."""
         if key not in self._acknowledged:
             self._keys.append(key)
         self._acknowledged[key] = value
         self._discard_possible_value(key, value)
 
-    def refused(self, key: str, value: bytes) -> None:
+    def record_rejected(self, key: str, value: bytes) -> None:
         """Record that a write was definitely not applied."""
         self._discard_possible_value(key, value)
 

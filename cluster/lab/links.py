@@ -213,7 +213,7 @@ class LabLinks:
             self._undo_stack.push(undo_step)
         return message
 
-    async def slow(self, name: NodeId, delay_ms: int) -> str:
+    async def set_packet_delay(self, name: NodeId, delay_ms: int) -> str:
         """Delay a node's outgoing packets by `delay_ms` milliseconds. A value of 0 ends the delay."""
         if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise LabError(

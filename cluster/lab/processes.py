@@ -77,7 +77,7 @@ class CleanupProcess:
     def pid(self) -> int:
         return self._process.pid
 
-    def directory(self, path: Path) -> None:
+    def register_directory(self, path: Path) -> None:
         """Register a directory for removal. Call this before creating the directory."""
         self._directories.append(path)
         self._send_line(b"d" + os.fsencode(path))
@@ -85,7 +85,7 @@ class CleanupProcess:
     def register(self, pid: int) -> None:
         self._send_line(b"+%d" % pid)
 
-    def forget(self, pid: int) -> None:
+    def unregister(self, pid: int) -> None:
         """Unregister a process that has exited, because its PID may be reused."""
         self._send_line(b"-%d" % pid)
 
@@ -400,11 +400,11 @@ class LabNodes:
         self._by_name: dict[NodeId, LabNode] = {}
         self._last_number = 0
 
-    def new(self, number: int | None = None) -> LabNode:
+    def create_node(self, number: int | None = None) -> LabNode:
         """Create the entry for a new node. `number` must exceed the numbers of all earlier nodes
         (default: the next number).
         """
-        if len(self.present()) >= NODES_MAX:
+        if len(self.not_departed()) >= NODES_MAX:
             raise LabError(
                 f"A local cluster cannot have more than {NODES_MAX} nodes.", kind="too-many-nodes"
             )
@@ -417,17 +417,17 @@ class LabNodes:
         """Remove the entry of a node that failed to start."""
         self._by_name.pop(node.name, None)
 
-    def present(self) -> list[LabNode]:
+    def not_departed(self) -> list[LabNode]:
         """Return the nodes that have not left, including dead ones, in natural order."""
         nodes = (node for node in self._by_name.values() if not node.left)
         return sorted(nodes, key=lambda node: natural_order(node.name))
 
     def names(self) -> tuple[NodeId, ...]:
-        return tuple(node.name for node in self.present())
+        return tuple(node.name for node in self.not_departed())
 
     def running(self) -> list[LabNode]:
         """Return the nodes that are running and not paused."""
-        return [s for s in self.present() if s.process is not None and not s.process.paused]
+        return [s for s in self.not_departed() if s.process is not None and not s.process.paused]
 
     def all(self) -> list[LabNode]:
         """Return all nodes, including those that have left."""

@@ -94,7 +94,7 @@ class LoadHistory(OperationLog[ClientOperation]):
         self, kind: OperationKind, key: str, at: int, value: bytes = b"", read: Iterable[bytes] = ()
     ) -> ClientOperation:
         """Record the start of an operation. `read` contains the values that a write replaces."""
-        saw = self.seen(key, map(decode_value, read))
+        saw = self.writes_that_produced(key, map(decode_value, read))
         operation = ClientOperation(
             0, 0, kind, key, at, value=decode_value(value), dependencies=saw
         )
@@ -112,7 +112,7 @@ class LoadHistory(OperationLog[ClientOperation]):
     ) -> None:
         super().end(operation, outcome, at, read_values)
         self.running.add(operation, self.waiting_since())
-        if operation.changes:
+        if operation.is_mutation:
             self.writing.add(operation, self.waiting_since(writes_only=True))
 
     def to_run_history(
@@ -253,7 +253,7 @@ class Workload:
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
 
-    async def answer(self, count: int, concurrency: int = 16) -> None:
+    async def write_extra_answers(self, count: int, concurrency: int = 16) -> None:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
         remaining = iter(range(count))
 
@@ -273,7 +273,7 @@ class Workload:
         )
         outcome_unknown = False
         try:
-            for node in self._route():
+            for node in self._nodes_in_request_order():
                 operation.node = node.name
                 result = await self._player_connections.put(node, answer.key, answer.value, context)
                 if result == "acknowledged":
@@ -292,7 +292,7 @@ class Workload:
             self.maybe += 1
         else:
             self.failed += 1
-            self.ledger.refused(answer.key, answer.value)
+            self.ledger.record_rejected(answer.key, answer.value)
 
     def _record_acknowledged(self, answer: QuizAnswer) -> None:
         now = self._facts.now()
@@ -301,7 +301,7 @@ class Workload:
         self.acknowledged += 1
         self._attempts += 1
         self._successes += 1
-        self.ledger.acknowledged(answer.key, answer.value)
+        self.ledger.record_acknowledged(answer.key, answer.value)
 
     async def _look_up(self, key: str) -> None:
         reading = await self._read_and_log_history(key)
@@ -321,7 +321,7 @@ class Workload:
         return reading
 
     async def _read(self, key: str, operation: ClientOperation | None = None) -> Reading | None:
-        for node in self._route():
+        for node in self._nodes_in_request_order():
             if operation is not None:
                 operation.node = node.name
             reading = await self._player_connections.get(node, key)
@@ -336,7 +336,7 @@ class Workload:
         now = self._facts.now()
         self.history.end(operation, outcome, now, tuple(map(decode_value, values)))
 
-    def _route(self) -> list[NodeAddresses]:
+    def _nodes_in_request_order(self) -> list[NodeAddresses]:
         """Return the nodes in the order in which one request should try them. The first node
         rotates between calls, and nodes that failed recently come last.
         """

@@ -155,7 +155,7 @@ class QuizRoomWorkload:
         ]
         return sum(map(short.is_answer_counted, replies))
 
-    async def count(self, room: str) -> int:
+    async def count_answers(self, room: str) -> int:
         """Return the number of answers in a room. Raise `LabError` if the room doesn't respond."""
         return short.parse_answer_count(
             await self._request_with_retries(RoomRequest(room, "call", short.COUNT, again=True))

@@ -82,7 +82,7 @@ class CopyReader:
         self._requested_at = 0
 
     @property
-    def done(self) -> bool:
+    def is_done(self) -> bool:
         return self.partition >= self._out.config.ring.partitions
 
     def request_page(self) -> None:
@@ -93,11 +93,14 @@ class CopyReader:
 
     def retry_timed_out_page(self) -> None:
         """Request the current page again if it has timed out."""
-        if not self.done and self._out.now - self._requested_at >= self._config.survey_timeout_us:
+        if (
+            not self.is_done
+            and self._out.now - self._requested_at >= self._config.survey_timeout_us
+        ):
             self.request_page()
 
     def on_page(self, page: CopyPage) -> None:
-        if page.number != self.number or page.partition != self.partition or self.done:
+        if page.number != self.number or page.partition != self.partition or self.is_done:
             return
         self._copy.update(
             (key, versions)
@@ -111,7 +114,7 @@ class CopyReader:
         copy, self._copy, self._after = self._copy, {}, b""
         self.partition += 1
         self._on_partition(page.partition, copy, page.seq)
-        if not self.done:
+        if not self.is_done:
             self.request_page()
 
 
@@ -228,7 +231,7 @@ class MasterCopy:
         writes = tuple(self._diff_partition(partition, copy))
         if number != self._number or self._reader is None:
             return
-        last = self._reader.done
+        last = self._reader.is_done
         if last:
             self._reader = None
             if self._discarded and self._report_discards:

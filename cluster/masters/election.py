@@ -137,7 +137,7 @@ class Election:
         """
         return self._promise.enrolled
 
-    def state(self) -> VotingState:
+    def voting_state(self) -> VotingState:
         """Return this node's role in elections, for its snapshot."""
         established = self._promise.served or self._founders.peer_established
         required = () if established else self._founders.names[: self.needed]
@@ -309,7 +309,11 @@ class Election:
             return "waiting"
         self._record_vote(sender, body)
         if self.quorum is not None:
-            return "late" if not body.pre_vote and sender in self.supporters() else "waiting"
+            return (
+                "late"
+                if not body.pre_vote and sender in self.nodes_that_voted_for_us()
+                else "waiting"
+            )
         if not self._try_conclude_election():
             return "waiting"
         return "could" if body.pre_vote else "elected"
@@ -404,7 +408,7 @@ class Election:
         own_vote = self._votes.get(self._out.name)
         return own_vote is not None and self._is_valid_vote(own_vote)
 
-    def supporters(self) -> tuple[NodeId, ...]:
+    def nodes_that_voted_for_us(self) -> tuple[NodeId, ...]:
         """Return the other nodes that cast a valid vote for this node."""
         counted = {name for name, vote in self._votes.items() if self._is_valid_vote(vote)}
         return tuple(sorted(counted - {self._out.name}))

@@ -128,7 +128,7 @@ class Failover(ForwardingPolicy):
         term = self._term
         self._master, self._is_master = self._out.name, True
         self._copy.stop_following()
-        self._writes.begin(term)
+        self._writes.start_term(term)
         self._out.persist((PutMeta(_TERM_KEY, str(term).encode()),))
         self._out.emit(MasterChosen(self._master, term, reason))
         self._out.emit(TermBegan(term))
@@ -137,7 +137,7 @@ class Failover(ForwardingPolicy):
     def _follow(self, master: NodeId, term: int, reason: str) -> None:
         if self._is_master:
             self._is_master = False
-            self._writes.end()
+            self._writes.end_term()
             self._out.emit(TermEnded(self._writes.term, reason))
         self._master, self._term = master, max(self._term, term)
         self._out.emit(MasterChosen(master, term, reason))
@@ -181,7 +181,7 @@ class Failover(ForwardingPolicy):
             return False
         match op.request:
             case GetRequest(key):
-                self._writes.respond(op, self._writes.value(op.partition, key))
+                self._writes.finish_read(op, self._writes.committed_value(op.partition, key))
             case request:
                 self._writes.write(op, request)
         return False

@@ -190,7 +190,7 @@ class Majority(ForwardingPolicy):
 
     def voting_state(self) -> VotingState:
         """Return this node's role in elections."""
-        return self._election.state()
+        return self._election.voting_state()
 
     # --- timers -------------------------------------------------------------------------------
 
@@ -299,7 +299,7 @@ class Majority(ForwardingPolicy):
             wait_for_all=election.quorum == "majority" and election.relies_on_unverified_voter,
         )
         self._recovery = recovery
-        for voter in self._election.supporters():
+        for voter in self._election.nodes_that_voted_for_us():
             recovery.start_reading_voter(voter)
         self._recover()
 
@@ -316,11 +316,11 @@ class Majority(ForwardingPolicy):
         if recovery is None:
             return
         term = self._election.voted_term
-        writes, seq = recovery.outcome()
+        writes, seq = recovery.recovered_records()
         others = self._election.voters - {self._out.name}
-        self._read_index.begin(others, self._election.needed, self._out.now)
+        self._read_index.start_term(others, self._election.needed, self._out.now)
         self._synced_voters = set()
-        self._writes.begin(term, seq)
+        self._writes.start_term(term, seq)
 
         def on_stored(error: str) -> None:
             if not self._elected or self._election.voted_term != term:
@@ -357,12 +357,12 @@ class Majority(ForwardingPolicy):
         """Step down as master. The outcome of writes in progress is unknown."""
         served, self._serves = self._serves, False
         self._elected, self._recovery, self._merging = False, None, False
-        self._writes.end()
+        self._writes.end_term()
         if served:
             self._out.emit(TermEnded(self._writes.term, reason))
         self._set_master(NOBODY, reason)
         self._postpone_candidacy()
-        for op in self._read_index.end():
+        for op in self._read_index.take_pending_reads():
             self._relays.refuse(op, "no master", reason)
         for op in list(self._operations.open.values()):
             if not op.executing and not op.relayed_to:
@@ -437,7 +437,7 @@ class Majority(ForwardingPolicy):
                 if self._round_at != self._out.now:
                     self._round_at = self._out.now
                     self._writes.send_heartbeat()
-                self._read_index.wait(op, self._writes.round)
+                self._read_index.queue_read(op, self._writes.round)
                 self._finish_confirmed_reads()
             case request:
                 self._writes.write(op, request)
@@ -447,11 +447,11 @@ class Majority(ForwardingPolicy):
         confirmed that this node is still the master.
         """
         for op in self._read_index.pop_confirmed_reads():
-            versions = self._writes.value(op.partition, op.request.key)
+            versions = self._writes.committed_value(op.partition, op.request.key)
             if not versions.siblings and self._out.name not in op.asked:
                 self._defer_op_on_missing_key(op)
                 continue
-            self._writes.respond(op, versions)
+            self._writes.finish_read(op, versions)
 
     def expired(self, op: Operation) -> None:
         self._relays.expired(op, "a majority did not confirm it in time")
@@ -605,7 +605,7 @@ class Majority(ForwardingPolicy):
             return
         match body:
             case HeartbeatAck():
-                self._read_index.acknowledged(sender, body.round, self._out.now)
+                self._read_index.record_ack(sender, body.round, self._out.now)
                 self._writes.on_persisted_through(sender, body.seq)
                 if body.seq and self._recovery is None and sender not in self._synced_voters:
                     self._synced_voters.add(sender)

@@ -25,12 +25,12 @@ class ReadIndex:
         """The time and round of each other voter's latest heartbeat acknowledgement."""
         self._reads: deque[tuple[int, Operation]] = deque()
 
-    def begin(self, others: frozenset[NodeId], needed: int, now: int) -> None:
+    def start_term(self, others: frozenset[NodeId], needed: int, now: int) -> None:
         """Reset the state for a new term, treating every voter as having just responded."""
         self._needed = needed - 1
         self._acknowledged = dict.fromkeys(others, (now, 0))
 
-    def acknowledged(self, voter: NodeId, number: int, now: int) -> None:
+    def record_ack(self, voter: NodeId, number: int, now: int) -> None:
         _, last = self._acknowledged.get(voter, (0, 0))
         self._acknowledged[voter] = (now, max(last, number))
 
@@ -48,7 +48,7 @@ class ReadIndex:
             return latest_round
         return sorted(last for _, last in self._acknowledged.values())[-self._needed]
 
-    def wait(self, op: Operation, number: int) -> None:
+    def queue_read(self, op: Operation, number: int) -> None:
         """Queue a read until a majority has acknowledged the heartbeat round `number`."""
         self._reads.append((number, op))
 
@@ -62,7 +62,7 @@ class ReadIndex:
             ready.append(self._reads.popleft()[1])
         return [op for op in ready if not op.answered]
 
-    def end(self) -> list[Operation]:
+    def take_pending_reads(self) -> list[Operation]:
         """Remove and return all pending reads, at the end of this node's term as master."""
         pending, self._reads = [op for _, op in self._reads if not op.answered], deque()
         return pending

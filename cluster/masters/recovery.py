@@ -80,18 +80,18 @@ class Recovery:
 
     @property
     def is_complete(self) -> bool:
-        done = sum(reader.done for reader in self._readers.values())
+        done = sum(reader.is_done for reader in self._readers.values())
         if done + self._own_counts < self._needed:
             return False
         return not self._thorough or all(
-            reader.done or name not in self._members.others(MemberState.SUSPECT)
+            reader.is_done or name not in self._members.others(MemberState.SUSPECT)
             for name, reader in self._readers.items()
         )
 
     def read_local_records(self) -> None:
         """Read this node's copy of the data.
 
-        Call `outcome` during a later input, because corruption is reported only after the input
+        Call `recovered_records` during a later input, because corruption is reported only after the input
         that read it.
         """
         config = self._out.config
@@ -99,12 +99,12 @@ class Recovery:
             scan_partition(config, self._records, p) for p in range(config.ring.partitions)
         ]
 
-    def outcome(self) -> tuple[tuple[PutRecord, ...], int]:
+    def recovered_records(self) -> tuple[tuple[PutRecord, ...], int]:
         """Return the result of the recovery as a pair. The first item has the records that this
         node must store. The second is the sequence number of the last record that was written again
         in the new term.
         """
-        copies = [self._copies[n] for n, reader in self._readers.items() if reader.done]
+        copies = [self._copies[n] for n, reader in self._readers.items() if reader.is_done]
         writes: list[PutRecord] = []
         seq = 1
         for partition in range(self._out.config.ring.partitions):

@@ -217,12 +217,12 @@ class MasterWrites:
         self.make_heartbeat: Callable[[int, int, int, bool], Heartbeat] = Heartbeat
         """Builds a heartbeat from its first four fields."""
 
-    def begin(self, term: int, seq: int = 1) -> None:
+    def start_term(self, term: int, seq: int = 1) -> None:
         """Start a new term as master. Sequence numbers up to `seq` are already in use."""
         self.term, self.seq, self.round, self.serves = term, seq, 0, False
         self._writes, self._keys, self._archive = {}, {}, ReceiptArchive()
 
-    def end(self) -> None:
+    def end_term(self) -> None:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
         self._writes, self._keys = {}, {}
 
@@ -234,7 +234,7 @@ class MasterWrites:
             self._out.send(name, self._members.address(name), "stream", body)
         return self.round
 
-    def value(self, partition: int, key: bytes) -> Versions:
+    def committed_value(self, partition: int, key: bytes) -> Versions:
         """Return the latest committed value of a key."""
         pending = self._keys.get(key)
         if pending is not None:
@@ -245,7 +245,7 @@ class MasterWrites:
     def has_record(self, partition: int, key: bytes) -> bool:
         return self._records.load(partition, key) is not None
 
-    def respond(self, op: Operation, versions: Versions) -> None:
+    def finish_read(self, op: Operation, versions: Versions) -> None:
         """Finish a read with the master's value, without querying other replicas."""
         op.done, op.primaries, op.versions = [self._out.name], 1, versions
         response = ReadResponse(versions, (self._out.name,), 1)

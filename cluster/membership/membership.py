@@ -432,10 +432,10 @@ class Membership:
         if claim is None or claim.state is not MemberState.SUSPECT:
             return
         if late_us > self._config.stall_us:
-            self.suspicions.extend(name, 2 * self._config.probe_period_us)
+            self.suspicions.extend_deadline(name, 2 * self._config.probe_period_us)
             return
         dead = replace(claim, state=MemberState.DEAD, accuser=self.me)
-        self._out.set_causes(self.suspicions.cause(name))
+        self._out.set_causes(self.suspicions.causing_fact_ids(name))
         self._apply(dead, "timer", self.me)
 
     # --- departure ----------------------------------------------------------------------------

@@ -119,7 +119,7 @@ class Suspicions:
         suspicion.cause = (raised.id,)
         self._out.set_timer(("suspect", claim.name), suspicion.deadline)
 
-    def cause(self, name: NodeId) -> tuple[FactId, ...]:
+    def causing_fact_ids(self, name: NodeId) -> tuple[FactId, ...]:
         """Return the ID of the event with which this node started to suspect a member. Return an
         empty tuple if the member isn't suspected.
         """
@@ -151,7 +151,7 @@ class Suspicions:
         )
         return True
 
-    def extend(self, name: NodeId, delay_us: int) -> None:
+    def extend_deadline(self, name: NodeId, delay_us: int) -> None:
         """Set a suspicion's deadline to `delay_us` microseconds from now, after this node was paused."""
         suspicion = self._active.get(name)
         if suspicion is not None:

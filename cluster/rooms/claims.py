@@ -215,7 +215,7 @@ class RoomClaims:
         claim.number += 1
         claim.step = "reading"
         on_response = partial(self._on_record_read, claim, claim.number)
-        self._runner.store(GetRequest(room_key(claim.name)), on_response)
+        self._runner.submit_to_store(GetRequest(room_key(claim.name)), on_response)
 
     def _enqueue(self, claim: RoomClaim) -> None:
         if not claim.queued:
@@ -317,7 +317,7 @@ class RoomClaims:
         """
         if any(message.request.act == "open" for message in claim.queue):
             return True
-        config, owners = self._out.config, self._runner.homes.owners(claim.name)
+        config, owners = self._out.config, self._runner.homes.owner_count(claim.name)
         return response.primaries > owners - min(config.data.write_quorum, owners)
 
     def _needs_handoff_from_owner(
@@ -432,7 +432,7 @@ class RoomClaims:
         If the room doesn't exist or is quarantined, reject the queued messages and return None.
         """
         opener = next((e.request for e in claim.queue if e.request.act == "open"), None)
-        newest = max(records, key=Checkpoint.rank, default=None)
+        newest = max(records, key=Checkpoint.sort_key, default=None)
         if newest is not None and newest.failed and opener is None:
             self._reject_quarantined(claim, newest, context)
             return None
@@ -475,7 +475,7 @@ class RoomClaims:
         if closers:
             receipts = add_receipt(claim.receipts, closers[0].request, self._out.now)
             delete = DeleteRequest(room_key(claim.name), context, receipts=receipts)
-            self._runner.store(delete, on_deleted)
+            self._runner.submit_to_store(delete, on_deleted)
 
     def _next_token(self, name: str, superseded: Token) -> Token:
         number = max(superseded.number, self._token_numbers.get(name, 0)) + 1
@@ -611,7 +611,7 @@ class RoomClaims:
         key, value = room_key(claim.name), encode_checkpoint(record)
         put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
         on_response = partial(self._on_ownership_written, claim, claim.number, claimed, len(blob))
-        self._runner.store(put, on_response)
+        self._runner.submit_to_store(put, on_response)
 
     def _on_ownership_written(
         self,
@@ -658,7 +658,7 @@ class RoomClaims:
         # The previous node seemed dead when the claim began, but it has since handed off the room.
         reason = "moved" if claim.reason == "died" and claimed.handoffs else claim.reason
         out.emit(RoomStarted(claim.name, kind, claimed.token, reason, size_bytes, duration_us))
-        self._runner.begin(process, created=claim.reason == "opened", revived=claim.revived)
+        self._runner.start_serving(process, created=claim.reason == "opened", revived=claim.revived)
         for late in claim.handoffs[len(claimed.handoffs) :]:
             self.start(claim.name, "moved", received=late)  # This handoff arrived during the write.
         if process.reread:

@@ -168,7 +168,7 @@ class RoomProcess(Struct):
     def serialize_state(self) -> bytes:
         return self.behaviour.checkpoint(self.state)
 
-    def record(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
+    def make_checkpoint(self, blob: bytes, *, failed: bool = False, reason: str = "") -> Checkpoint:
         state = blob if self.keep == "checkpoint" else None
         name = self.behaviour.name
         return Checkpoint(name, self.keep, self.token, self.argument, state, failed, reason)

@@ -37,7 +37,7 @@ class RoomPlacement:
         self._cached_view = ("", -1)
 
     @property
-    def view(self) -> tuple[str, int]:
+    def placement_version(self) -> tuple[str, int]:
         """A value that changes whenever rooms might be assigned to different nodes. It consists of
         the ring digest and the membership version.
         """
@@ -46,7 +46,7 @@ class RoomPlacement:
     def partition(self, room: str) -> int:
         return partition_of(room_key(room), self._partitions)
 
-    def owners(self, room: str) -> int:
+    def owner_count(self, room: str) -> int:
         """Return the number of nodes that own the room's record."""
         return len(self._placement.ring.owners[self.partition(room)])
 
@@ -55,8 +55,8 @@ class RoomPlacement:
         return self.assigned_node_of_partition(self.partition(room))
 
     def assigned_node_of_partition(self, partition: int) -> NodeId | None:
-        if self._cached_view != self.view:
-            self._cached_view = self.view
+        if self._cached_view != self.placement_version:
+            self._cached_view = self.placement_version
             self._cache.clear()
         if partition not in self._cache:
             self._cache[partition] = self._first_usable_node(partition)
@@ -118,7 +118,7 @@ class RoomRegistry:
         if record is not None:
             newest = max(
                 (c for s in record.versions.siblings if (c := decode_checkpoint(s)) is not None),
-                key=Checkpoint.rank,
+                key=Checkpoint.sort_key,
                 default=None,
             )
             if newest is not None:

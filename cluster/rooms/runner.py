@@ -132,7 +132,7 @@ class RoomRunner:
 
     # --- access to the store --------------------------------------------------------------------
 
-    def store(self, request: DataRequest, then: OnStored) -> None:
+    def submit_to_store(self, request: DataRequest, then: OnStored) -> None:
         """Submit a request to this node's coordinator. `then` receives the response, possibly
         before this method returns.
         """
@@ -183,7 +183,7 @@ class RoomRunner:
             process.queue.append(message)
             self.on_pending(process, process.pending)
         elif process.status == "serving":
-            self.run(process, message)
+            self.handle_builtin_message(process, message)
             self.flush(process)
         else:
             process.queue.append(message)
@@ -195,10 +195,10 @@ class RoomRunner:
             self.on_pending(process, process.pending)
         else:
             while process.queue and process.status == "serving":
-                self.run(process, process.queue.popleft())
+                self.handle_builtin_message(process, process.queue.popleft())
         self.flush(process)
 
-    def begin(self, process: RoomProcess, *, created: bool, revived: bool = False) -> None:
+    def start_serving(self, process: RoomProcess, *, created: bool, revived: bool = False) -> None:
         """Start serving a room on this node. `created` is true for a new room, and `revived` for a
         failed room that was reopened.
         """
@@ -238,7 +238,7 @@ class RoomRunner:
                 self._out.send(giver, self._members.address(giver), "stream", ack)
         process.handoffs.clear()
 
-    def run(self, process: RoomProcess, message: QueuedMessage) -> None:
+    def handle_builtin_message(self, process: RoomProcess, message: QueuedMessage) -> None:
         """Handle one message for a built-in room. This method also handles the requests to
         user-defined rooms that need no callback.
         """
@@ -365,12 +365,12 @@ class RoomRunner:
         process.events_in_flight, process.events = process.events, []
         process.writing = True
         state, stored = process.state, process.stored
-        value = encode_checkpoint(process.record(blob))
+        value = encode_checkpoint(process.make_checkpoint(blob))
         receipts, process.calls.must_save = process.calls.receipts, False
         key = room_key(process.name)
         put = PutRequest(key, value, CONTENT_TYPE, process.context, receipts=receipts)
         written = _PendingCheckpoint(process.token, state, len(blob), stored, receipts)
-        self.store(put, partial(self._on_checkpoint_response, process, written))
+        self.submit_to_store(put, partial(self._on_checkpoint_response, process, written))
 
     def _roll_back_oversized(self, process: RoomProcess, size_bytes: int) -> None:
         """Roll back an oversized state to the last persisted state, and reject the pending calls.
@@ -483,7 +483,7 @@ class RoomRunner:
         receipts = add_receipt(process.calls.receipts, process.close_request.request, self._out.now)
         delete = DeleteRequest(room_key(process.name), context, receipts=receipts)
         process.writing = True
-        self.store(delete, partial(self._on_record_deleted, process))
+        self.submit_to_store(delete, partial(self._on_record_deleted, process))
 
     def _on_record_deleted(self, process: RoomProcess, response: ClientResponse) -> None:
         process.writing = False
@@ -532,7 +532,7 @@ class RoomRunner:
     def store_failure_record(self, room: str, record: Checkpoint, context: Context) -> None:
         """Store a record that marks a room as failed, so that no node starts the room."""
         put = PutRequest(room_key(room), encode_checkpoint(record), CONTENT_TYPE, context)
-        self.store(put, lambda _response: None)
+        self.submit_to_store(put, lambda _response: None)
 
     # --- periodic work --------------------------------------------------------------------------
 

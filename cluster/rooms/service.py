@@ -130,7 +130,7 @@ class RoomService:
         self.router.rows = self.status_rows
 
     @property
-    def running(self) -> dict[str, RoomProcess]:
+    def running_processes(self) -> dict[str, RoomProcess]:
         return self.runner.running
 
     @property
@@ -199,7 +199,7 @@ class RoomService:
                 self._out.send(home, self._members.address(home), "stream", RoomWatch(room))
 
     def _on_remote_subscription(self, room: str) -> None:
-        process = self.running.get(room)
+        process = self.running_processes.get(room)
         if process is not None:
             process.watched_until = self._out.now + 2 * self._config.watch_us
 
@@ -212,7 +212,7 @@ class RoomService:
         """Schedule a check of which rooms should run on this node. The check runs as soon as the
         node has finished handling the current event.
         """
-        if not self._review_scheduled and (self.registry.known or self.running):
+        if not self._review_scheduled and (self.registry.known or self.running_processes):
             self._review_scheduled = True
             self._out.set_timer(REVIEW_TIMER, self._out.now)
 
@@ -222,11 +222,11 @@ class RoomService:
             return
         conflicts, self._conflicts = self._conflicts, {}
         for name in conflicts:
-            if name in self.running:
-                self._resolve_conflict(self.running[name])
+            if name in self.running_processes:
+                self._resolve_conflict(self.running_processes[name])
         self.handoffs.find_rooms_to_move()
         for name, known in list(self.registry):
-            if name in self.running or known.failed or name in self.claims.open:
+            if name in self.running_processes or known.failed or name in self.claims.open:
                 continue
             if self.homes.assigned_node_of_partition(known.partition) == own_name:
                 self.claims.start(name, "died")
@@ -239,7 +239,7 @@ class RoomService:
         name = self.registry.on_record_changed(partition, key, record)
         if name is None or record is None:
             return
-        process = self.running.get(name)
+        process = self.running_processes.get(name)
         if process is None:
             self.schedule_placement_check()
             return
@@ -253,7 +253,7 @@ class RoomService:
 
     # --- requests -------------------------------------------------------------------------------
 
-    def request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
+    def handle_request(self, request_id: RequestId, request: RoomRequest | RoomsQuery) -> None:
         if not self.supports_rooms:
             kind = self._out.config.architecture.kind
             detail = (
@@ -274,7 +274,7 @@ class RoomService:
 
     def _needs_worker(self, request: RoomRequest) -> bool:
         known = self.registry.known.get(request.room)
-        if (process := self.running.get(request.room)) is not None:
+        if (process := self.running_processes.get(request.room)) is not None:
             kind = process.behaviour.name
         elif known is not None:
             kind = known.behaviour
@@ -294,7 +294,7 @@ class RoomService:
             return
         name = request.room
         message = QueuedMessage(caller, request, self._out.now)
-        process = self.running.get(name)
+        process = self.running_processes.get(name)
         if process is not None:
             if request.write_id is not None and self._was_paused():
                 # The request waited during a pause, so another node might have applied a repeat.
@@ -312,7 +312,7 @@ class RoomService:
         self._schedule_tick()
 
     def _has_capacity(self) -> bool:
-        return len(self.running) + len(self.claims.open) < self._config.rooms_max
+        return len(self.running_processes) + len(self.claims.open) < self._config.rooms_max
 
     # --- messages from other nodes --------------------------------------------------------------
 
@@ -345,13 +345,13 @@ class RoomService:
             self.runner.respond(caller, make_redirect_refusal(None))
             return
         home = self.homes.assigned_node(request.room)
-        if request.room in self.running or home == self._out.name:
+        if request.room in self.running_processes or home == self._out.name:
             self._deliver_locally(caller, request, fence)
         else:
             self.runner.respond(caller, make_redirect_refusal(home))
 
     def _on_handoff(self, handoff: RoomHandoff, sender: NodeId) -> None:
-        process = self.running.get(handoff.room)
+        process = self.running_processes.get(handoff.room)
         if process is not None and process.handoff_token == handoff.token and process.stored:
             ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
             self._out.send(sender, self._members.address(sender), "stream", ack)
@@ -367,7 +367,7 @@ class RoomService:
         self.claims.on_handoff(ReceivedRoom(handoff, sender))
 
     def _on_handoff_request(self, room: str, token: Token, sender: NodeId) -> None:
-        process = self.running.get(room)
+        process = self.running_processes.get(room)
         if process is None:
             claim = self.claims.open.get(room)
             if claim is None or claim.step == "bringing":
@@ -401,7 +401,7 @@ class RoomService:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
         meantime, so the node verifies that it still owns each checkpointed room.
         """
-        for process in list(self.running.values()):
+        for process in list(self.running_processes.values()):
             self._verify_ownership(process)
         self._schedule_tick()
 
@@ -457,7 +457,7 @@ class RoomService:
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
     ) -> None:
         """Stop and restart all rooms on this node."""
-        children = list(self.running.values())
+        children = list(self.running_processes.values())
         config = self._config
         self._out.emit(
             SupervisorEscalated(
@@ -492,7 +492,7 @@ class RoomService:
         blob = process.behaviour.checkpoint(
             process.saved_state if process.stored else process.state
         )
-        record = process.record(blob, failed=True, reason=reason)
+        record = process.make_checkpoint(blob, failed=True, reason=reason)
         if process.pending is None:
             self.runner.store_failure_record(process.name, record, process.context)
         else:
@@ -508,7 +508,7 @@ class RoomService:
         starting here, and stopped rooms that are assigned to this node.
         """
         rows = [
-            process.status_row() for process in self.running.values()
+            process.status_row() for process in self.running_processes.values()
         ] + self.claims.status_rows()
         if len(self._members.others(MemberState.SUSPECT)) + 1 < self._write_quorum:
             # The rooms can be read, but a change can't reach a write quorum.
@@ -534,7 +534,7 @@ class RoomService:
             if not known.failed and known.behaviour in BEHAVIOURS:
                 continue
             if (
-                name in self.running
+                name in self.running_processes
                 or self.homes.assigned_node_of_partition(known.partition) != own_name
             ):
                 continue
@@ -546,7 +546,7 @@ class RoomService:
                 rows.append(replace(row, error="unknown behaviour", detail=detail))
         return rows
 
-    def code(self) -> RoomCode:
+    def loaded_code_summary(self) -> RoomCode:
         """Return a summary of the room code that this node has loaded, including the rooms that the
         node cannot run.
         """
@@ -572,10 +572,14 @@ class RoomService:
         """Describe the room that this node must still hand off before it can leave the cluster.
         Return an empty string if no rooms run here.
         """
-        if not self.running:
+        if not self.running_processes:
             return ""
-        process = next(iter(self.running.values()))
-        more = f" and {len(self.running) - 1} more" if len(self.running) > 1 else ""
+        process = next(iter(self.running_processes.values()))
+        more = (
+            f" and {len(self.running_processes) - 1} more"
+            if len(self.running_processes) > 1
+            else ""
+        )
         return (
             f"{process.to or self.homes.assigned_node(process.name) or 'a node'} to take over room "
             f"{process.name}{more}"

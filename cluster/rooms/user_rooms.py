@@ -110,7 +110,7 @@ class UserRooms:
         """
         queue = process.queue
         while self._is_serving(process) and queue and not process.needs_callback(queue[0].request):
-            self._runner.run(process, queue.popleft())
+            self._runner.handle_builtin_message(process, queue.popleft())
         return self._is_serving(process) and bool(pending.awake or pending.reminders or queue)
 
     def _schedule_next_job(self, process: RoomProcess, pending: PendingCallbacks) -> None:

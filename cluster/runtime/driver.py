@@ -133,7 +133,7 @@ class _LocalRequest:
         """End position of the fact log at the time of the response."""
 
     def answer(self, _request_id: RequestId, response: Response) -> None:
-        self.position = self._log.end
+        self.position = self._log.end_position
         if not self.done.done():
             self.done.set_result(response)
 
@@ -223,14 +223,14 @@ class Driver:
         subscribers and peers can read the last messages.
         """
         self.log.close()
-        self._listeners.end()
+        self._listeners.close_all()
         await asyncio.sleep(grace_s)
 
     async def stop(self) -> None:
         """Commit the queued writes, and close all sockets and the store."""
         self._timers.clear()
         self.log.close()
-        self._listeners.end()
+        self._listeners.close_all()
         if self._server is not None:
             self._server.close()
         if self._links is not None:

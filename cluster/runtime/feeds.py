@@ -37,12 +37,12 @@ class FactLog:
         self.closed = False
 
     @property
-    def end(self) -> int:
+    def end_position(self) -> int:
         """The position of the next fact."""
         return self._end
 
     @property
-    def begin(self) -> int:
+    def start_position(self) -> int:
         """The position of the oldest fact in the log."""
         return self._end - len(self._ring)
 
@@ -72,14 +72,14 @@ class FactLog:
         """
         if not self._ring:
             return self._end if seq == 0 else None
-        low, high = self.begin, self._end
+        low, high = self.start_position, self._end
         while low < high:
             middle = (low + high) // 2
             if self._ring[middle % self._facts_max].seq <= seq:
                 low = middle + 1
             else:
                 high = middle
-        if low == self.begin and self._ring[low % self._facts_max].seq > seq + 1:
+        if low == self.start_position and self._ring[low % self._facts_max].seq > seq + 1:
             return None
         newest = self._ring[(self._end - 1) % self._facts_max].seq
         return low if seq <= newest else None
@@ -151,7 +151,7 @@ class FactLogReader:
         log = self._node.log
         if self._position is not None:
             await log.wait_for_fact_at(self._position)
-        if self._position is None or self._position < log.begin:
+        if self._position is None or self._position < log.start_position:
             return await self._resync()
         facts = log.read(self._position, facts_max)
         self._position += len(facts)
@@ -298,7 +298,7 @@ class TopicListeners:
         missed, self._missed = self._missed, 0
         return missed
 
-    def end(self) -> None:
+    def close_all(self) -> None:
         topics, self._topics = self._topics, {}
         for listeners in topics.values():
             for listener in listeners:

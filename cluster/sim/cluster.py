@@ -147,7 +147,7 @@ class SimulatedCluster:
             for node in self.running()
         )
 
-    def copies(self, key: bytes) -> dict[NodeId, Versions | None]:
+    def stored_versions(self, key: bytes) -> dict[NodeId, Versions | None]:
         """Return the versions of a key that are on disk, for each node that should store a replica
         of the key.
         """
@@ -163,7 +163,7 @@ class SimulatedCluster:
         """Return those of the given keys whose replicas are not identical."""
         different: list[bytes] = []
         for key in keys:
-            copies = self.copies(key).values()
+            copies = self.stored_versions(key).values()
             if len({None if v is None else fingerprint(key, v) for v in copies}) > 1:
                 different.append(key)
         return different

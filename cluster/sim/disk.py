@@ -171,12 +171,12 @@ class Disk:
         self._queued.append(persist)
         return not self._committing and len(self._queued) == 1
 
-    def begin(self) -> bool:
+    def begin_commit(self) -> bool:
         """Start a commit of all queued writes. Return False if there are none."""
         self._committing, self._queued = self._queued, []
         return bool(self._committing)
 
-    def end(self) -> tuple[int, list[int]]:
+    def finish_commit(self) -> tuple[int, list[int]]:
         """Finish the commit that is in progress. Each batch of writes is identified by a number.
         Return the highest number that is now durable, and the numbers of the rejected batches.
         """

@@ -59,7 +59,7 @@ class Episode(Struct, frozen=True):
     def ends_at_us(self) -> int:
         return self.at + self.duration_us
 
-    def line(self) -> str:
+    def format_line(self) -> str:
         """Format the fault as one line of text, with its number, time, kind and target."""
         peers = f" {' '.join(self.peers)}" if self.peers else ""
         amount = f" {self.amount}" if self.amount else ""
@@ -539,7 +539,7 @@ class FaultEpisodeInjector:
                         network.set_link_loss(other, subject, episode.amount / 1_000)
                 case "delay":
                     for other in others:
-                        network.slow(subject, other, episode.amount)
+                        network.set_link_delay(subject, other, episode.amount)
                 case unhandled:
                     raise NotImplementedError(
                         f"the link fault {unhandled!r} is not implemented in the simulator"

@@ -102,7 +102,7 @@ class Network:
                 if side[a] != side[b]:
                     self._cuts.add((a, b))
 
-    def slow(self, a: NodeId, b: NodeId, late_us: int) -> None:
+    def set_link_delay(self, a: NodeId, b: NodeId, late_us: int) -> None:
         """Delay all traffic from `a` to `b` by `late_us` microseconds."""
         self._slow[a, b] = late_us
 

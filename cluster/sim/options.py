@@ -93,7 +93,7 @@ class RoomWorkload(Struct, frozen=True):
             moves_parallel=self.moves_parallel,
         )
 
-    def line(self) -> str:
+    def format_line(self) -> str:
         return (
             f"{self.count} rooms, {self.hosts} hosts, {self.players} players, think time "
             f"{self.think_us // MS} ms, mailbox size {self.mailbox_max}, "
@@ -253,7 +253,7 @@ class WorldOptions(Struct, frozen=True):
             f"latency {conditions.latency_us[0] / MS:g} to "
             f"{conditions.latency_us[1] / MS:g} ms, loss {conditions.loss:.1%}, duplicated "
             f"{conditions.duplicate:.1%}, reordered {conditions.reorder:.1%}",
-            *([self.rooms.line()] if self.rooms.count else []),
+            *([self.rooms.format_line()] if self.rooms.count else []),
         ]
 
 

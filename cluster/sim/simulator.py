@@ -582,14 +582,14 @@ class World:
     # --- disks ---------------------------------------------------------------------------------
 
     def _begin_disk_commit(self, host: Host, boot: int) -> None:
-        if host.boots == boot and host.node is not None and host.disk.begin():
+        if host.boots == boot and host.node is not None and host.disk.begin_commit():
             fastest, slowest = host.disk.sync_us
             due = self.now + fastest + fast_randrange(self._disk_random, slowest - fastest + 1)
             self._order += 1
             heappush(self._heap, (due, self._order, None, host, boot, None, None, 0))
 
     def _finish_disk_commit(self, host: Host) -> None:
-        token, refused = host.disk.end()
+        token, refused = host.disk.finish_commit()
         if host.disk.has_queued_writes:
             self._begin_disk_commit(host, host.boots)
         if refused:

@@ -222,7 +222,7 @@ class LivenessPhase:
             return ""
         rows = [
             f"{name} has {len(v.siblings) if v is not None else 'no'} siblings"
-            for name, v in self._cluster.copies(different[0]).items()
+            for name, v in self._cluster.stored_versions(different[0]).items()
         ]
         first = different[0].decode("latin-1")
         return (
@@ -360,7 +360,7 @@ class Trial:
             inputs=self.world.handled,
             episodes=tuple(episode for _, episode in self.faults.begun),
             operations=self.history.counts(),
-            checked=dict(sorted(checked.items())) | self.rooms.checked(),
+            checked=dict(sorted(checked.items())) | self.rooms.check_counts(),
             recovered_us=self.liveness.took,
             room_operations=self.rooms.clients.log.counts(),
             broken=violation,
@@ -578,7 +578,7 @@ class Sweep:
     def __exit__(self, *exception: object) -> None:
         self._pool.__exit__(*exception)
 
-    def play(
+    def run_all(
         self, specs: list[TrialOrder]
     ) -> Iterator[tuple[TrialOrder, TrialAnswer, RunDifference | None]]:
         """Run the requested simulations, and yield a tuple as each one finishes. The tuple contains

@@ -273,7 +273,7 @@ class Coordinator:
         if isinstance(op.request, GetRequest):
             self.reads.replace(op, unresponsive_node)
         else:
-            self.writes.replace(op, op.request, unresponsive_node)
+            self.writes.replace_replica(op, op.request, unresponsive_node)
 
     def peer_lost(self, name: NodeId) -> None:
         """Handle a lost connection to a node. Every operation that is waiting for that node

@@ -62,7 +62,7 @@ class Placement:
     def members_changed(self) -> None:
         self._out.set_timer(("ring",), self._out.now + self._config.ring.settle_us)
 
-    def settle(self) -> None:
+    def rebuild_ring(self) -> None:
         """Rebuild the ring from the current member set, and announce the change if there is one."""
         names = self._members.ring_members()
         if not names:
@@ -123,7 +123,7 @@ class Placement:
         self._targets.clear()
         self._readers.clear()
 
-    def targets(self, partition: int) -> tuple[WriteTarget, ...]:
+    def write_targets(self, partition: int) -> tuple[WriteTarget, ...]:
         """Return the nodes that a write is sent to: each available owner, plus one fallback node
         for each unavailable owner.
         """

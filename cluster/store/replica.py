@@ -54,7 +54,7 @@ class RecordCache:
         """Function that returns the number of keys stored in a partition."""
         self.on_change: OnChange = lambda _partition, _key, _old, _new: None
 
-    def begin(self) -> None:
+    def clear(self) -> None:
         """Clear the cache for a new input. The previous input's writes are now visible in storage."""
         self.held.clear()
 

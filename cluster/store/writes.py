@@ -59,13 +59,13 @@ class Writes:
         """
         if op.reply_to.node and not op.reply_to.relayed:
             return True
-        return any(t.node == self._out.name for t in self._placement.targets(op.partition))
+        return any(t.node == self._out.name for t in self._placement.write_targets(op.partition))
 
     def begin(self, op: Operation, request: WriteRequest) -> None:
         """Apply a write locally and replicate it, or forward it if this node isn't a replica of the
         key.
         """
-        targets = self._placement.targets(op.partition)
+        targets = self._placement.write_targets(op.partition)
         local_target = next((t for t in targets if t.node == self._out.name), None)
         if local_target is None and (op.reply_to.relayed or not op.reply_to.node):
             # Try live nodes before suspected nodes.
@@ -207,7 +207,9 @@ class Writes:
         outcome: Outcome = "ok" if response.outcome == "ok" else "maybe written"
         self._operations.finish(op, response, outcome)
 
-    def replace(self, op: Operation, request: WriteRequest, unresponsive_node: NodeId) -> None:
+    def replace_replica(
+        self, op: Operation, request: WriteRequest, unresponsive_node: NodeId
+    ) -> None:
         """Continue a write without an unresponsive node. A late response from that node still
         counts.
 

@@ -114,7 +114,7 @@ class LinkSender:
         self._lost_earlier_boots = 0
 
     @property
-    def lost(self) -> int:
+    def lost_count(self) -> int:
         """The number of sent items that are known to be lost."""
         return self._lost_earlier_boots + self._lost_this_boot
 
@@ -153,7 +153,7 @@ class LinkSender:
         self._settled = max(self._settled, min(demand.settled, self.total))
         return True
 
-    def cut(self) -> None:
+    def on_connection_lost(self) -> None:
         """Stop sending after a broken connection, until the receiver requests items again."""
         self.open = False
 

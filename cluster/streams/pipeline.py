@@ -90,7 +90,7 @@ class ConstantRateSource:
         self._duration_us = lasting_us
         self.taken = 0
 
-    def arrived(self, now: int) -> int:
+    def produced_count(self, now: int) -> int:
         span = max(0, now - self._started_at)
         if self._duration_us:
             span = min(span, self._duration_us)
@@ -101,7 +101,7 @@ class ConstantRateSource:
         return self._started_at - (-item_number * SECOND // self._rate)
 
     def waiting_count(self, now: int) -> int:
-        return self.arrived(now) - self.taken
+        return self.produced_count(now) - self.taken
 
     def oldest_wait_us(self, now: int) -> int:
         """Return how long the oldest waiting item has waited, in microseconds, or 0 if none is

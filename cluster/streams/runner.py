@@ -57,7 +57,7 @@ class Pipelines:
 
     # --- client requests ----------------------------------------------------------------------
 
-    def request(self, request: FlowRequest) -> KnownFlows | Refusal | None:
+    def handle_request(self, request: FlowRequest) -> KnownFlows | Refusal | None:
         """Handle a request to start, stop or list pipelines."""
         match request:
             case FlowQuery():
@@ -188,7 +188,7 @@ class Pipelines:
     def _apply_demand(self, demand: FlowDemand, sender: NodeId, epoch: int) -> None:
         stage = self._find_stage(demand.flow, demand.stage, demand.version)
         outlet = stage.outlet if stage is not None else None
-        if stage is None or outlet is None or stage.node(+1) != sender:
+        if stage is None or outlet is None or stage.neighbour_node(+1) != sender:
             return
         if demand.epoch != self._out.epoch:
             return  # The request is for an earlier boot of this node.
@@ -203,7 +203,7 @@ class Pipelines:
     def _apply_items(self, body: FlowItems, sender: NodeId) -> None:
         stage = self._find_stage(body.flow, body.stage, body.version)
         inlet = stage.inlet if stage is not None else None
-        if stage is None or inlet is None or stage.node(-1) != sender:
+        if stage is None or inlet is None or stage.neighbour_node(-1) != sender:
             return
         if body.closed:
             if body.link == inlet.link:
@@ -215,10 +215,10 @@ class Pipelines:
     def mark_links_broken(self, name: NodeId) -> None:
         """Mark the links to a node as broken after its connection closed. Items in flight are lost."""
         for stage in self.stages.values():
-            if stage.inlet is not None and stage.node(-1) == name:
+            if stage.inlet is not None and stage.neighbour_node(-1) == name:
                 stage.inlet.broken = True
-            if stage.outlet is not None and stage.node(+1) == name:
-                stage.outlet.cut()
+            if stage.outlet is not None and stage.neighbour_node(+1) == name:
+                stage.outlet.on_connection_lost()
 
     # --- scheduling ---------------------------------------------------------------------------
 
@@ -280,7 +280,7 @@ class Pipelines:
 
     def _open_link(self, stage: PipelineStage) -> None:
         """Open a new link to the upstream stage and request items, if that stage's node is alive."""
-        claim, inlet = self._live_claim(stage.node(-1)), stage.inlet
+        claim, inlet = self._live_claim(stage.neighbour_node(-1)), stage.inlet
         if claim is None or inlet is None:
             return
         self._links += 1
@@ -308,7 +308,7 @@ class Pipelines:
             inlet.received_total,
             stage.completed_count,
         )
-        self._send_local_or_remote(stage.node(-1), demand)
+        self._send_local_or_remote(stage.neighbour_node(-1), demand)
 
     def _send_items(
         self, stage: PipelineStage, items: tuple[FlowItem, ...], *, closed: bool = False
@@ -318,7 +318,7 @@ class Pipelines:
         assert outlet is not None
         batch = outlet.batch if items else 0
         name, version = stage.entry.spec.name, stage.entry.version
-        to = stage.node(+1)
+        to = stage.neighbour_node(+1)
         body = FlowItems(
             name, version, stage.index + 1, outlet.link, batch, outlet.sent, items, closed
         )
@@ -344,7 +344,7 @@ class Pipelines:
         self._out.set_timer(CHECK_TIMER, now + self._config.look_period_us)
         for stage in self.stages.values():
             inlet, outlet = stage.inlet, stage.outlet
-            claim = self._live_claim(stage.node(-1)) if inlet is not None else None
+            claim = self._live_claim(stage.neighbour_node(-1)) if inlet is not None else None
             if inlet is not None and claim is not None:
                 if inlet.broken or inlet.epoch != claim.epoch or inlet.is_stalled():
                     self._open_link(stage)
@@ -353,7 +353,7 @@ class Pipelines:
             if (
                 outlet is not None
                 and not outlet.closed
-                and self._live_claim(stage.node(+1)) is None
+                and self._live_claim(stage.neighbour_node(+1)) is None
             ):
                 outlet.close()
         if now - self._announced_at >= self._config.tell_period_us and not self._members.leaving:
@@ -373,11 +373,11 @@ class Pipelines:
         if stage.refused and key not in self._reported_full:
             self._reported_full.add(key)
             self._out.emit(FlowOverflowed(flow, name, stage.limit))
-        lost = stage.outlet.lost if stage.outlet is not None else 0
+        lost = stage.outlet.lost_count if stage.outlet is not None else 0
         additional = lost - self._reported_lost.get(key, 0)
         if additional:
             self._reported_lost[key] = lost
-            self._out.emit(FlowLost(flow, name, stage.node(+1), additional))
+            self._out.emit(FlowLost(flow, name, stage.neighbour_node(+1), additional))
 
     def emit_metrics(self) -> None:
         """Report the metrics of all stages on this node, as one event per pipeline."""

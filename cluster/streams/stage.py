@@ -67,14 +67,14 @@ class PipelineStage:
     def uses_demand(self) -> bool:
         return self.entry.spec.way == "demand"
 
-    def node(self, step: int) -> NodeId:
+    def neighbour_node(self, step: int) -> NodeId:
         """Return the node of the upstream stage (`step` is -1) or the downstream stage (`step` is
         +1).
         """
         return self.entry.spec.stages[self.index + step].node
 
     @property
-    def held(self) -> int:
+    def held_count(self) -> int:
         """The number of items in the stage that are queued, in progress or waiting to be sent."""
         pending = len(self.outlet.pending) if self.outlet is not None else 0
         return len(self.queue) + self.in_progress + pending
@@ -91,7 +91,7 @@ class PipelineStage:
         count = min(source.waiting_count(now), self._config.arrivals_max)
         if self.uses_demand:
             capacity = min(
-                outlet.capacity - len(self.queue) - self.in_progress, self.limit - self.held
+                outlet.capacity - len(self.queue) - self.in_progress, self.limit - self.held_count
             )
             count = min(count, max(0, capacity))
         for number in range(source.taken + 1, source.taken + count + 1):
@@ -112,12 +112,12 @@ class PipelineStage:
 
     def enqueue_or_reject(self, item: WaitingItem) -> None:
         """Add an item to the queue, or count it as rejected if the stage is full."""
-        if self.held >= self.limit:
+        if self.held_count >= self.limit:
             self.refused += 1
             return
         self.entered += 1
         self.queue.append(item)
-        self.longest = max(self.longest, self.held)
+        self.longest = max(self.longest, self.held_count)
 
     def demand_to_send(self) -> int:
         """Return the number of additional items to request from upstream now."""
@@ -126,14 +126,14 @@ class PipelineStage:
             return 0
         if not self.uses_demand:
             return NO_LIMIT - inlet.requested
-        capacity = spec.max_demand - inlet.outstanding_demand - self.held
+        capacity = spec.max_demand - inlet.outstanding_demand - self.held_count
         return capacity if capacity >= spec.max_demand - spec.low_watermark else 0
 
     @property
     def completed_count(self) -> int:
         """The number of received items that are no longer in this stage."""
         had = self.inlet.received_total if self.inlet is not None else 0
-        return had - min(had, self.held)
+        return had - min(had, self.held_count)
 
     # --- processing --------------------------------------------------------------------------
 
@@ -147,7 +147,7 @@ class PipelineStage:
         self._downstream_ready = ready
         return ready
 
-    def begin(self, at: int) -> WaitingItem:
+    def start_next_item(self, at: int) -> WaitingItem:
         self.bucket.take(at)
         self.in_progress += 1
         return self.queue.popleft()
@@ -184,13 +184,13 @@ class PipelineStage:
             stage=self.spec.name,
             index=self.index,
             kind=self.spec.kind,
-            queue=self.held,
+            queue=self.held_count,
             longest=self.longest,
             limit=self.limit,
             entered=self.entered,
             left=self.left,
             refused=self.refused,
-            lost=outlet.lost if outlet is not None else 0,
+            lost=outlet.lost_count if outlet is not None else 0,
             waiting=source.waiting_count(now) if source is not None else 0,
             waited_us=source.oldest_wait_us(now) if source is not None else 0,
             asked=inlet.outstanding_demand if inlet is not None and self.uses_demand else 0,
@@ -240,7 +240,7 @@ class StageWorker:
             start, stage = chosen
             if start > now:
                 return start
-            self._work = stage, stage.begin(start)
+            self._work = stage, stage.start_next_item(start)
             self._free_at = start + stage.spec.cost_us
 
     def _choose_stage(self, now: int) -> tuple[int, PipelineStage] | None:

@@ -71,7 +71,7 @@ class BroadcastTracing:
         self._publish_budget = _TokenBucket(observe.traced_broadcasts_per_s)
         self._delivery_budget = _TokenBucket(observe.told_broadcasts_per_s)
 
-    def mark(self, *, client: bool) -> int:
+    def trace_timestamp(self, *, client: bool) -> int:
         """Return the trace timestamp for a new message, or 0 if the message shouldn't be traced."""
         now = self._out.now
         return now if self._publish_budget.take(now, 0 if client else self._reserve) else 0
@@ -110,7 +110,7 @@ class BroadcastTracing:
         `subscribers_by_node` is the number of subscribers on each node.
         """
         out = self._out
-        if self.mark(client=True):
+        if self.trace_timestamp(client=True):
             others = {
                 node: count
                 for node, count in sorted(subscribers_by_node.items())

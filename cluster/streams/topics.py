@@ -330,7 +330,7 @@ class Topics:
 
     # --- requests -----------------------------------------------------------------------------
 
-    def request(self, request_id: RequestId, request: BroadcastRequest) -> None:
+    def handle_request(self, request_id: RequestId, request: BroadcastRequest) -> None:
         if not isinstance(request, ScatterCommand):
             self._out.reply(request_id, self._handle_request(request))
         elif refusal := self._validate(request.topic, request.payload):
@@ -389,7 +389,7 @@ class Topics:
         out = self._out
         out.published += 1
         self._number += 1
-        traced_at = self._tracing.mark(client=client)
+        traced_at = self._tracing.trace_timestamp(client=client)
         item = BroadcastItem(topic, out.name, out.epoch, self._number, payload, 0, traced_at)
         if self._accept_item(item, out.name):
             self._queue_for_neighbours([item], out.name)
@@ -422,7 +422,7 @@ class Topics:
             self._out.set_timer(EXCHANGE, self._out.now + self._jittered_period_us())
         return True
 
-    def links(self, topic: str) -> tuple[NodeId, ...]:
+    def neighbours(self, topic: str) -> tuple[NodeId, ...]:
         """Return the neighbours to which this node forwards a topic's messages."""
         if self.given_links:
             return self.given_links
@@ -442,7 +442,7 @@ class Topics:
     def _queue_for_neighbours(self, items: list[BroadcastItem], sender: NodeId) -> None:
         touched: dict[NodeId, None] = {}
         for item in items:
-            for link in self.links(item.topic):
+            for link in self.neighbours(item.topic):
                 if link in (sender, item.origin) or link not in self._members.claims:
                     continue
                 queue = self._queues.setdefault(link, [])

@@ -80,7 +80,7 @@ class Checkpoint(Struct, frozen=True, array_like=True):
     reason: str = ""
     """Why a user-defined room is quarantined, if `failed` is set."""
 
-    def rank(self) -> tuple[Token, bool]:
+    def sort_key(self) -> tuple[Token, bool]:
         """Return a sort key that orders records from oldest to newest. A failed record sorts after
         all other records with the same token, even if those arrive later.
         """

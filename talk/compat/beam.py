@@ -87,7 +87,7 @@ class Beam:
 
     async def _run(self) -> None:
         cleanup, home = CleanupProcess(), Path(mkdtemp(prefix="beam-"))
-        cleanup.directory(home)
+        cleanup.register_directory(home)
         self._report(state="starting")
         try:
             await self._start_nodes(home, cleanup)
@@ -103,7 +103,7 @@ class Beam:
                 send_signal(process, signal.SIGKILL)
             for process in self._processes.values():
                 await process.wait()
-                cleanup.forget(process.pid)
+                cleanup.unregister(process.pid)
             for reader in self._readers:
                 reader.cancel()
             await asyncio.gather(*self._readers, return_exceptions=True)

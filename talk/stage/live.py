@@ -205,7 +205,7 @@ class LiveBackend:
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         if act.verb == "play":
-            played = await self.players.play(act.args[0], progress)
+            played = await self.players.run_experiment(act.args[0], progress)
             return ActResult(f"ran both variants of {played.name}", played)
         if self._demo is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
@@ -241,12 +241,12 @@ class LiveBackend:
             case "lose", (share,):
                 return await demo.lab.links.set_packet_loss(parse_loss_percent(share))
             case "slow", (name, time):
-                return await demo.lab.links.slow(NodeId(name), parse_delay_ms(time))
+                return await demo.lab.links.set_packet_delay(NodeId(name), parse_delay_ms(time))
             case "drain", (name,):
                 return await self._drain_node(demo, NodeId(name))
             case "put", (count,):
                 before = demo.workload.acknowledged
-                await demo.workload.answer(int(count))
+                await demo.workload.write_extra_answers(int(count))
                 return f"{demo.workload.acknowledged - before:,} answers acknowledged"
             case "audit", ():
                 await demo.lab.wait_until_serving()

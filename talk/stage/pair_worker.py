@@ -59,7 +59,7 @@ class PairWorkers:
         """
         self._preloaded |= {record.name: record for record in records if record.seed == self.seed}
 
-    async def play(self, name: str, progress: Progress) -> PairRecord:
+    async def run_experiment(self, name: str, progress: Progress) -> PairRecord:
         """Return the result of an experiment, running it if necessary. Raise `TalkBackendError` on
         failure.
         """

@@ -128,7 +128,7 @@ class SimulatedBackend:
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
         if act.verb == "play":
-            played = await self.players.play(act.args[0], progress)
+            played = await self.players.run_experiment(act.args[0], progress)
             return ActResult(f"ran both variants of {played.name}", played)
         watched = self._watched
         if watched is None:
@@ -210,7 +210,7 @@ class SimulatedBackend:
                 f"cannot count the answers in {room}; open it first with `fill {room} heir`"
             )
         before = world.players.counts
-        world.players.count(room, *self._quizzes[room])
+        world.players.count_answers(room, *self._quizzes[room])
         self._run_until(
             lambda: world.players.counts > before, PUTS_WITHIN_US, f"the count of {room}"
         )

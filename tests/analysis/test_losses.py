@@ -19,7 +19,7 @@ def key_history(
 
 
 def lost(*operations: ClientOperation, found: tuple[str, ...], siblings: bool = False) -> list[str]:
-    losses = key_history(*operations, siblings=siblings).lost(found)
+    losses = key_history(*operations, siblings=siblings).find_lost_writes(found)
     return [loss.write.value or "delete" for loss in losses]
 
 
@@ -194,7 +194,7 @@ def test_incomplete_history_reports_no_anomalies_for_unknown_values() -> None:
     ops = write("a", 0, 10), read(20, 30, "older")
     assert not key_history(*ops, complete=False).unexplained_values(("older",))
     assert not key_history(*ops, complete=False).find_stale_reads()
-    assert not key_history(*ops, complete=False).lost(("older",))
+    assert not key_history(*ops, complete=False).find_lost_writes(("older",))
     assert key_history(*ops).find_stale_reads()
 
 
@@ -257,7 +257,7 @@ def precedes(a: ClientOperation, b: ClientOperation) -> bool:
 def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
     operations: tuple[ClientOperation, ...], found: tuple[str, ...]
 ) -> None:
-    writes = [d for d in operations if d.changes]
+    writes = [d for d in operations if d.is_mutation]
     acknowledged = [d for d in writes if d.outcome == "ok"]
 
     def accounts(shown: tuple[str, ...], write_: ClientOperation, by: int) -> bool:
@@ -275,7 +275,7 @@ def test_lost_writes_and_stale_reads_match_the_pairwise_definition(
         if not accounts(found, d, 99) and not any(precedes(d, later) for later in acknowledged)
     ]
     made = KeyHistory(operations, siblings=False, complete=True)
-    assert sorted(loss.write.number for loss in made.lost(found)) == sorted(
+    assert sorted(loss.write.number for loss in made.find_lost_writes(found)) == sorted(
         d.number for d in missing
     )
     stale_reads = [

@@ -70,7 +70,7 @@ class FakeNode:
         return self.answer(request)
 
     async def snapshot(self) -> tuple[Fact, int]:
-        return fact(self.seq), self.log.end
+        return fact(self.seq), self.log.end_position
 
     def observe(self, since: tuple[int, int] | None, /) -> FactLogReader:
         return FactLogReader(self, since)
@@ -81,7 +81,7 @@ class FakeNode:
         return self.listeners.open(topic)[0]
 
     def record(self) -> list[Fact]:
-        return self.log.read(self.log.begin, 50)
+        return self.log.read(self.log.start_position, 50)
 
     def fault(
         self,
@@ -110,7 +110,7 @@ async def window(
         yield address
     finally:
         node.log.close()
-        node.listeners.end()
+        node.listeners.close_all()
         await opened.close()
         await asyncio.sleep(0.01)
 

@@ -95,7 +95,7 @@ async def test_slow_observer_does_not_block_the_node_and_gets_facts_lost() -> No
         writer.write(http("GET", "/facts", b"", **UPGRADE))
         await reader.readuntil(b"\r\n\r\n")
         # Don't read until the facts exceed the capacity of the socket buffers and the log.
-        while not node.log.begin > 60_000:
+        while not node.log.start_position > 60_000:
             node.say(40)
             await asyncio.sleep(0)
         socket = WebSocketReader(reader)

@@ -93,7 +93,7 @@ async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None
                 node.listeners.deliver(item(number, b"x" * 50_000), 0)
                 assert (await heard(quick))["number"] == number
                 missed = node.listeners.take_missed_count()
-        node.listeners.end()
+        node.listeners.close_all()
         told = b'"missed":%d}' % missed
         assert told in await asyncio.wait_for(reader.read(-1), 5)
         writer.close()
@@ -150,7 +150,7 @@ async def test_node_shutdown_closes_the_subscription() -> None:
     async with window(node) as address, listener(address) as socket:
         node.listeners.deliver(item(1), 0)
         await heard(socket)
-        node.listeners.end()
+        node.listeners.close_all()
         ending = await asyncio.wait_for(socket.receive(), 5)
         assert (ending.type, ending.data) == (aiohttp.WSMsgType.CLOSE, 1001)
 

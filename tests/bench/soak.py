@@ -297,7 +297,7 @@ async def suffer(
     """Inject and heal the faults of one schedule in order."""
     for fault in faults:
         await asyncio.sleep(began + fault.at / SECOND - monotonic())
-        print(fault.line(), flush=True)
+        print(fault.format_line(), flush=True)
         cluster.begin(fault)
         done[fault.kind] += 1
         try:
@@ -392,7 +392,7 @@ def tell(
     plain = tuple(op for op in log.operations.values() if not log.updates(op.key))
     registers = compute_run_metrics(RunHistory(plain, final=final, siblings=True))
     updates = sum(
-        op.outcome == "ok" for key in log.changes for op in log.updates(key) if op.changes
+        op.outcome == "ok" for key in log.changes for op in log.updates(key) if op.is_mutation
     )
     unread = len(log.changes) - len(final)
     for sentence in sorted(judges.broken):

@@ -79,7 +79,7 @@ def flow_text(last_stage: dict[str, Any] | None) -> list[str]:
         "n2": stage_reply(spec, "n2", 1, queue=57, limit=100),
         "n3": last_stage,
     }
-    return PipelineWatch().text(merge_flows(replies), 1_000_000)
+    return PipelineWatch().record_and_format(merge_flows(replies), 1_000_000)
 
 
 def ended_flow() -> list[str]:
@@ -89,7 +89,7 @@ def ended_flow() -> list[str]:
         "n2": stage_reply(spec, "n2", 1, entered=900, left=800, refused=1_100),
         "n3": stage_reply(spec, "n3", 2, entered=800, left=800),
     }
-    return PipelineWatch().text(merge_flows(replies), 1)
+    return PipelineWatch().record_and_format(merge_flows(replies), 1)
 
 
 def status_with(at: int, name: NodeId, **changes: Any) -> list[str]:
@@ -205,7 +205,10 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
         ended_flow,
         ["quiz  shed: load shedding  FINISHED: 800 of 2,000 items processed, 1,100 refused"],
     ),
-    "flow-none": (lambda: PipelineWatch().text(merge_flows({}), 1), ["No pipelines are running."]),
+    "flow-none": (
+        lambda: PipelineWatch().record_and_format(merge_flows({}), 1),
+        ["No pipelines are running."],
+    ),
     "incidents-none": (lambda: incidents_text(incidents_at(QUIET)), ["No incidents recorded."]),
     "incidents-open": (
         lambda: incidents_text(incidents_at(DEAD)),

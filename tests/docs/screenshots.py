@@ -59,7 +59,7 @@ class Tutorial:
         self._send(Setup(SEED, nodes=5, rooms=40))
 
     def _send(self, order: WatchOrder) -> WatchResponse:
-        answer = self._session.answer(order)
+        answer = self._session.handle_command(order)
         assert not answer.refused, answer.refused
         self.now = answer.now
         self.view = fold(self.view, answer.facts)

@@ -70,7 +70,7 @@ def test_unregistered_process_is_not_killed() -> None:
     with subprocess.Popen(SLEEPER) as sleeper:
         cleanup = CleanupProcess()
         cleanup.register(sleeper.pid)
-        cleanup.forget(sleeper.pid)
+        cleanup.unregister(sleeper.pid)
         cleanup.close()  # `close` returns after the cleanup process has exited.
         assert sleeper.poll() is None
         sleeper.kill()
@@ -88,7 +88,7 @@ def test_ctrl_c_and_hangup_do_not_end_the_cleanup() -> None:
 
 def test_close_removes_directories_if_the_cleanup_process_was_killed(tmp_path: Path) -> None:
     cleanup = CleanupProcess()
-    cleanup.directory(tmp_path / "data")
+    cleanup.register_directory(tmp_path / "data")
     (tmp_path / "data" / "n1").mkdir(parents=True)
     os.kill(cleanup.pid, signal.SIGKILL)
     cleanup.close()

@@ -12,9 +12,9 @@ from cluster.values.members import Address
 async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch) -> None:
     show = Demo(DemoOptions(nodes=2), lambda _: None)
     for _ in range(2):
-        slot = show.lab.nodes.new()
+        slot = show.lab.nodes.create_node()
         slot.http_address = Address(f"{slot.name}:1")
-    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
+    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.not_departed)
     asked: list[Address] = []
 
     async def keeps_no_hints(window: Address) -> bool:
@@ -29,6 +29,8 @@ async def test_the_audit_waits_for_the_last_hint(monkeypatch: pytest.MonkeyPatch
 async def test_wait_for_hints_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     show = Demo(DemoOptions(nodes=1), lambda _: None)
     monkeypatch.setattr(cluster, "HINTS_TIMEOUT_NS", 100_000_000)
-    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.present)
-    show.lab.nodes.new().http_address = Address("127.0.0.1:1")  # Nothing listens on this port.
+    monkeypatch.setattr(show.lab.nodes, "running", show.lab.nodes.not_departed)
+    show.lab.nodes.create_node().http_address = Address(
+        "127.0.0.1:1"
+    )  # Nothing listens on this port.
     assert not await show.lab.wait_for_hint_delivery()

@@ -27,7 +27,7 @@ class Told:
         self.silent = ""
         nodes = LabNodes(Path("/nowhere"))
         for _ in range(3):
-            node = nodes.new()
+            node = nodes.create_node()
             node.http_address = Address(node.name)
             monkeypatch.setattr(node, "process", SimpleNamespace(paused=False))
         monkeypatch.setattr(links, "_fault", self._fault)

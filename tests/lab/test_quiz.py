@@ -26,14 +26,14 @@ def test_keys_repeat_only_after_the_key_limit() -> None:
 def test_ledger_accepts_acknowledged_values_and_those_with_unknown_outcomes() -> None:
     ledger = AnswerLedger()
     ledger.record_attempt("k", b"A")
-    ledger.acknowledged("k", b"A")
+    ledger.record_acknowledged("k", b"A")
     assert ledger.acceptable_values("k") == {b"A"}
     ledger.record_attempt("k", b"B")
     assert ledger.acceptable_values("k") == {b"A", b"B"}
     ledger.record_attempt("k", b"C")
-    ledger.acknowledged("k", b"C")
+    ledger.record_acknowledged("k", b"C")
     assert ledger.acceptable_values("k") == {b"B", b"C"}
-    ledger.refused("k", b"B")
+    ledger.record_rejected("k", b"B")
     assert ledger.acceptable_values("k") == {b"C"}
     assert ledger.keys() == ["k"]
 

@@ -31,8 +31,8 @@ async def test_lab_messages(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> 
     architecture_of_directory(tmp_path, founding_architecture("failover", (N1, N2)))
     other = founding_architecture("masterless", (N1, N2))
     lab = Lab(LabOptions(nodes=2, data=str(tmp_path)), LabFactEmitter(lambda _fact: None))
-    lab.nodes.new().starting = True
-    lab.nodes.new()
+    lab.nodes.create_node().starting = True
+    lab.nodes.create_node()
     start = NodeStart(N1, "data", "lab", "demo", ANY_PORT, ANY_PORT)
     messages = [
         error_text(LabError, architecture_of_directory, tmp_path, other),

@@ -50,13 +50,13 @@ def test_init_waits_for_peers_until_a_timeout() -> None:
     body = {"type": "init", "msg_id": 1, "node_id": "n1", "node_ids": ["n1", "n2"]}
     lines = talk.raw(msgspec.json.encode({"src": "c0", "dest": "n1", "body": body}))
     assert not [line for line in lines if line["dest"] == "c0"]
-    due = talk.adapter.due()
+    due = talk.adapter.next_deadline_us()
     answered: list[dict[str, Any]] = []
     while due is not None and not answered:
         talk.now = due
         lines = map(msgspec.json.decode, talk.adapter.tick(due))
         answered = [line for line in lines if line["dest"] == "c0"]
-        due = talk.adapter.due()
+        due = talk.adapter.next_deadline_us()
     assert answered[0]["body"]["type"] == "init_ok"
     assert talk.now <= NOW + 3 * SECOND
 

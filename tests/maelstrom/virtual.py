@@ -54,10 +54,10 @@ class VirtualNode:
             self._wrote(self._adapter.tick(self._clock.now()))
 
     def _wrote(self, lines: list[bytes]) -> None:
-        assert not self._adapter.halted, self._adapter.halted
+        assert not self._adapter.halt_reason, self._adapter.halt_reason
         for line in lines:
             self._write(line)
-        due = self._adapter.due()
+        due = self._adapter.next_deadline_us()
         if due is not None and (not self._due or due < self._due):
             self._due = due
             self._clock.later(max(0, due - self._clock.now()), lambda: self._tick(due))

@@ -66,7 +66,7 @@ def test_election_reads_a_slow_holder_that_has_restarted(seed: int) -> None:
     cluster.world.kill(N1)
     cluster.heal()
     for peer in (N2, N3):
-        cluster.world.network.slow(N1, peer, 50 * MS)
+        cluster.world.network.set_link_delay(N1, peer, 50 * MS)
     cluster.start(N1)
     cluster.start(N2)
     assert cluster.serves("k", "v")

@@ -52,7 +52,7 @@ def test_late_vote_of_a_wiped_node_does_not_count_towards_recovery(
     stands = getattr(them.node(candidate).policy, "_election")  # noqa: B009
     rehearse = Election.start_pre_vote
     monkeypatch.setattr(Election, "start_pre_vote", lambda self: self is stands and rehearse(self))
-    them.world.network.slow(wiped, candidate, 50_000)
+    them.world.network.set_link_delay(wiped, candidate, 50_000)
     assert them.until(lambda: them.rule(candidate).master == candidate), "it is elected"
     them.world.network.cut(has, candidate, both=False)
     them.wait(1)

@@ -29,7 +29,7 @@ SHORT_US = 14 * SECOND
 
 async def row(order: ComparisonJob) -> ArchitectureResult:
     heard: list[int] = []
-    found = await RealProcessComparison(order).play(heard.append)
+    found = await RealProcessComparison(order).run_schedule(heard.append)
     print(f"seed {order.seed}: {found.verdict}")
     assert heard == sorted(heard)
     return found
@@ -67,9 +67,9 @@ async def test_plan_with_an_unknown_node_is_rejected() -> None:
     planned = plan_fault_schedule("kill-one", 1, SHORT_US)
     bad = replace(planned, episodes=(Episode(1, "kill", 0, SECOND, "n9"),))
     with raises_kind(LabError, "unknown-node", "n9"):
-        await RealProcessComparison(ComparisonJob("kill-one", 1, "single", SHORT_US), bad).play(
-            lambda _seconds: None
-        )
+        await RealProcessComparison(
+            ComparisonJob("kill-one", 1, "single", SHORT_US), bad
+        ).run_schedule(lambda _seconds: None)
 
 
 def test_an_interrupt_leaves_no_process_and_no_directory(tmp_path: Path) -> None:

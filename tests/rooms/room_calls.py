@@ -57,9 +57,9 @@ class Show:
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
         """Return every process of a room on the live nodes."""
         return [
-            (node.name, node.rooms.running[room])
+            (node.name, node.rooms.running_processes[room])
             for node in self.world.live()
-            if room in node.rooms.running
+            if room in node.rooms.running_processes
         ]
 
     def runner(self, room: str) -> NodeId:

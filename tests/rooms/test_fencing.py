@@ -73,7 +73,7 @@ def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
     show.open("n1", ROOM)
     world.run(0.1)
     ((home, process),) = show.processes(ROOM)
-    checkpoint = process.record(process.behaviour.checkpoint(process.saved_state))
+    checkpoint = process.make_checkpoint(process.behaviour.checkpoint(process.saved_state))
     value = encode_checkpoint(replace(checkpoint, token=HIGHER))
     sibling = Sibling("n9.1.1", 1, value, CONTENT_TYPE, world.now)
     record = Record(Versions({**process.context, sibling.actor: 1}, (sibling,)))
@@ -83,7 +83,7 @@ def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
             world.change_disk(name, PutRecord(rooms.homes.partition(ROOM), key, record))
     responses: list[object] = []
     put = PutRequest(key, encode_checkpoint(checkpoint), CONTENT_TYPE, process.context)
-    rooms.runner.store(put, responses.append)
+    rooms.runner.submit_to_store(put, responses.append)
     world.until(lambda: bool(responses), 1, "a response")
     return show, responses[0]
 

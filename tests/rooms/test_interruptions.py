@@ -70,7 +70,9 @@ def test_resent_handoff_does_not_revive_a_closed_room(show: Show) -> None:
     show.world.until(lambda: bool(show.world.told(RoomMoveBegan)), 5, "it moves")
     to = show.world.told(RoomMoveBegan)[0].to
     show.world.cut(to, home)
-    show.world.until(lambda: "room-7" in show.world.node(to).rooms.running, 5, "it has arrived")
+    show.world.until(
+        lambda: "room-7" in show.world.node(to).rooms.running_processes, 5, "it has arrived"
+    )
     asker = next(n for n in show.world.hosts if n not in (home, to))
     closed = show.world.call(to, RoomRequest("room-7", "close"), 5)
     assert isinstance(closed, RoomResponse)

@@ -96,7 +96,9 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
         show.world.pause(slow)  # Pause a replica, which delays the claim of the room name.
         show.world.start(home, (other,))
         back = show.world.node(home)
-        show.world.until(lambda node=back: "room-7" in node.rooms.running, 5, "it is home again")
+        show.world.until(
+            lambda node=back: "room-7" in node.rooms.running_processes, 5, "it is home again"
+        )
         show.world.until(partial(show.settled, "room-7"), 5, "and nowhere else")
         if show.scores(home, "room-7") != {"ada": 10}:
             lost.append(f"seed {seed}")

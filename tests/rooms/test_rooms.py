@@ -92,12 +92,14 @@ def test_draining_node_hands_over_its_rooms_live(show: Show) -> None:
     giver = show.runner("room-0")
     mine = {room for room in ROOMS if show.runner(room) == giver}
     show.world.call(giver, DrainCommand(on=True))
-    show.world.until(lambda: not show.world.node(giver).rooms.running, 5, "it gave them away")
+    show.world.until(
+        lambda: not show.world.node(giver).rooms.running_processes, 5, "it gave them away"
+    )
     show.world.until(lambda: show.settled(*ROOMS), 1, "every room serves elsewhere")
     moved = show.world.told(RoomMoved, giver)
     assert {m.room for m in moved} == mine
     assert all(m.lost_us < 100_000 for m in moved)
-    assert not show.world.node(giver).rooms.running
+    assert not show.world.node(giver).rooms.running_processes
     for room in ROOMS:
         assert show.answer(giver, room, "bob") == 10
         assert show.scores("n3", room) == {"ada": 10, "bob": 10}

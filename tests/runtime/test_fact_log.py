@@ -35,7 +35,7 @@ class FakeNode:
         await asyncio.sleep(0)
         if self.stopped:
             raise StoppedError
-        return fact(self.seq), self.log.end
+        return fact(self.seq), self.log.end_position
 
 
 async def test_a_new_observer_gets_a_snapshot_and_then_every_fact() -> None:

@@ -116,7 +116,7 @@ async def test_shutdown_ends_reads_after_the_queued_messages() -> None:
     reading = asyncio.create_task(idle.read())
     await asyncio.sleep(0)
     subscribers.listeners.deliver(item(1), 1)
-    subscribers.listeners.end()
+    subscribers.listeners.close_all()
     assert await reading == (0, [])
     assert await numbers(listener) == [1]
     assert await listener.read() == (0, [])

@@ -84,7 +84,7 @@ def version_actor_reused_after_a_wipe() -> Generator[None]:
 @contextmanager
 def update_forwarded_twice() -> Generator[None]:
     """Forward an update to the next replica after a timeout, as for a put."""
-    honest = Writes.replace
+    honest = Writes.replace_replica
 
     def eager(self: Writes, op: Operation, request: WriteRequest, silent: NodeId) -> None:
         if op.forwarded_to:
@@ -93,7 +93,7 @@ def update_forwarded_twice() -> Generator[None]:
             honest(self, op, request, silent)
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Writes, "replace", eager)
+        patch.setattr(Writes, "replace_replica", eager)
         yield
 
 

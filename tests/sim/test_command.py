@@ -158,7 +158,7 @@ def test_wording_of_an_interrupted_sweep() -> None:
 @pytest.mark.slow
 def test_runs_are_identical_under_different_hash_seeds() -> None:
     with Sweep(2, twice=True) as crew:
-        found = list(crew.play([SHORT, replace(SHORT, seed=2)]))
+        found = list(crew.run_all([SHORT, replace(SHORT, seed=2)]))
     assert [order.seed for order, _, _ in found] == [1, 2]
     assert [differ for _, _, differ in found] == [None, None]
 

@@ -92,7 +92,7 @@ def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
     key = next(k for k in keys if "n2" not in ring.owners[partition_of(k, ring.partitions)])
     assert isinstance(asked(world, "n2", PutRequest(key, b"v")), WriteResponse)
     for owner in ring.owners[partition_of(key, ring.partitions)]:
-        world.network.slow(owner, N2, 600 * MS)
+        world.network.set_link_delay(owner, N2, 600 * MS)
     answer = asked(world, "n2", GetRequest(key))
     assert isinstance(answer, ReadResponse)
     assert [sibling.value for sibling in answer.versions.siblings] == [b"v"]
@@ -114,8 +114,8 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
     note = node.hints.add(NodeId("n4"), partition, b"late")
     assert note is not None
     host.disk.persist(Persist(999, (PutRecord(partition, b"late", record), note)))
-    host.disk.begin()
-    host.disk.end()
+    host.disk.begin_commit()
+    host.disk.finish_commit()
     world.run(world.now + 10 * SECOND)
     assert node.hints.counts_by_target() == ()
     assert host.disk.durable.hints == {}
@@ -155,7 +155,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
         assert isinstance(asked(world, "n1", PutRequest(key, key)), WriteResponse)
     owners = {o for k in away for o in ring.owners[partition_of(k, ring.partitions)]}
     for owner in owners:
-        world.network.slow(N2, NodeId(owner), 1_500 * MS)
+        world.network.set_link_delay(N2, NodeId(owner), 1_500 * MS)
     for key in away:
         world.ask("n2", GetRequest(key), lambda _answer: None)
     world.kill("n2")
@@ -167,7 +167,7 @@ def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None
     for key in reversed(away):
         world.ask("n2", GetRequest(key), lambda answer, key=key: answers.update({key: answer}))
     for owner in owners:
-        world.network.slow(NodeId(owner), N2, 0)
+        world.network.set_link_delay(NodeId(owner), N2, 0)
     assert world.until(lambda: len(answers) == len(away), 5 * SECOND)
     for key, answer in answers.items():
         if isinstance(answer, ReadResponse):

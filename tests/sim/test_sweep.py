@@ -23,7 +23,7 @@ def test_hell_schedule_violates_no_invariant_on_many_seeds() -> None:
     orders = [TrialOrder(seed, "hell", 60 * SECOND) for seed in range(int(first), int(last) + 1)]
     failures: list[str] = []
     with Sweep(os.cpu_count() or 1, twice=True) as crew:
-        for order, answer, differ in crew.play(orders):
+        for order, answer, differ in crew.run_all(orders):
             if answer.result.broken is not None:
                 failures.append(f"seed {order.seed}: {answer.result.broken.message}")
             if differ is not None:

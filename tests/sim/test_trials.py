@@ -32,7 +32,7 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
     if rooms:
         assert result.room_operations["ok"] > 20
         assert all(result.checked[judge] for judge in ("names", "scores", "tokens"))
-        assert len(trial.rooms.names.open) >= ROOMS // 2
+        assert len(trial.rooms.names.open_room_names) >= ROOMS // 2
 
 
 def test_rooms_are_drawn_independently_of_other_options() -> None:

@@ -38,7 +38,7 @@ def test_wording_of_manual_faults() -> None:
     session = WatchSession(Setup(1, 3))
     session.simulation.world.run(START + SECOND)
     for command, text in RESPONSES:
-        response = session.answer(command)
+        response = session.handle_command(command)
         assert (response.message or response.refused) == text
 
 

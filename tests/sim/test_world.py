@@ -143,7 +143,7 @@ def test_crash_loses_uncommitted_writes() -> None:
     disk = Disk()
     disk.open()
     assert disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin()
+    disk.begin_commit()
     assert not disk.persist(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
     assert disk.load(0, b"b") is not None
     disk.crash(committed=True)
@@ -173,10 +173,10 @@ def test_full_disk_rejects_and_rolls_back_all_pending_writes() -> None:
     disk = Disk()
     disk.open()
     disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin()
+    disk.begin_commit()
     disk.persist(Persist(2, (PutRecord(0, b"b", record(b"2")),)))
     disk.full = True
-    assert disk.end() == (0, [1, 2])
+    assert disk.finish_commit() == (0, [1, 2])
     assert disk.load(0, b"a") is None
     assert disk.load(0, b"b") is None
 
@@ -185,16 +185,16 @@ def test_corrupt_record_reads_as_absent_until_it_is_rewritten() -> None:
     disk = Disk()
     disk.open()
     disk.persist(Persist(1, (PutRecord(0, b"a", record(b"1")),)))
-    disk.begin()
-    disk.end()
+    disk.begin_commit()
+    disk.finish_commit()
     disk.open()
     assert disk.corrupt_record(0, b"a")
     assert disk.load(0, b"a") is None
     assert disk.scan(0, b"", 1_000) == []
     disk.persist(Persist(2, (PutRecord(0, b"a", record(b"2")),)))
     assert disk.load(0, b"a") is not None
-    disk.begin()
-    disk.end()
+    disk.begin_commit()
+    disk.finish_commit()
     assert disk.corrupt_keys() == []
 
 

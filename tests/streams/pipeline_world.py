@@ -82,12 +82,12 @@ class Books:
         found: Counter[str] = Counter()
         for each in stages:
             if each.source is not None:
-                found["arrived"] += each.source.arrived(self._world.now)
+                found["arrived"] += each.source.produced_count(self._world.now)
                 found["waiting"] += each.source.waiting_count(self._world.now)
             found["refused"] += each.refused
-            found["queued"] += each.held
+            found["queued"] += each.held_count
             if each.outlet is not None:
-                found["lost"] += each.outlet.lost
+                found["lost"] += each.outlet.lost_count
                 found["unsure"] += each.outlet.unconfirmed_count
             else:
                 found["delivered"] += each.left

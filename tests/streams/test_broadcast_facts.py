@@ -54,7 +54,7 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     ways = {name: delivery_fact(world, name) for name in ("n2", "n3", "n4")}
     assert [told.recovered for told in ways.values()].count(True) >= 1
     for name, told in ways.items():
-        links = world.node(name).topics.links("news")
+        links = world.node(name).topics.neighbours("news")
         assert told.recovered or told.came_from in links
 
 

@@ -57,7 +57,7 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
         for node in world.live():
             for stage in node.flows.stages.values():
                 limit = DEMO.flow.unbounded_max if way == "unbounded" else bound
-                assert stage.held <= stage.limit == limit
+                assert stage.held_count <= stage.limit == limit
     world.run(12)
     world.until(books.quiet, 90, "everything that was let in has come out")
     world.run(1)
@@ -141,7 +141,7 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
                 outlet.close()
                 assert outlet.capacity == 0
             case _:
-                outlet.cut()
+                outlet.on_connection_lost()
                 assert outlet.capacity == 0
         assert outlet.sent <= outlet.requested
         assert outlet.requested <= inlet.requested or outlet.link < inlet.link
@@ -150,13 +150,15 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
     ask()
     # Every sent item has arrived, in this epoch or an earlier one, or is counted as lost.
     sent = made - len(outlet.pending)
-    assert sent - had_before - inlet.received_total <= outlet.lost <= sent - inlet.received_total
+    assert (
+        sent - had_before - inlet.received_total <= outlet.lost_count <= sent - inlet.received_total
+    )
 
 
 @given(st.integers(1, 20_000), st.integers(0, 10**15), st.integers(0, 10 * SECOND))
 def test_source_items_arrive_exactly_on_schedule(rate: int, began: int, span: int) -> None:
     source = ConstantRateSource(rate, began, 0)
-    count = source.arrived(began + span)
+    count = source.produced_count(began + span)
     assert count == 0 or source.arrival_time(count) <= began + span
     assert source.arrival_time(count + 1) > began + span
     source.taken = count

@@ -57,7 +57,7 @@ def _read_records(path: Path) -> Iterator[Body | None]:
     with path.open("rb") as file:
         reader, offset, kind = RecordReader(file), len(MAGIC), ""
         while kind != "Z":
-            kind, body, offset = reader.record(offset)
+            kind, body, offset = reader.read_record(offset)
             yield body
 
 

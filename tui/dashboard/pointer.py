@@ -218,7 +218,7 @@ class LinkNavigator:
             case Button(action):
                 self._perform(action)
             case TimeRange():
-                self._seek(target.at(x - hit.x, hit.width))
+                self._seek(target.time_at_column(x - hit.x, hit.width))
             case Jump() if self._explaining:
                 self._focus = target
             case TermPosition(_, y):

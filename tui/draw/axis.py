@@ -113,7 +113,7 @@ class CutTimeAxis(Struct, frozen=True):
         return any(piece.since <= time_us <= piece.until for piece in self.pieces)
 
     @property
-    def began(self) -> int:
+    def start_us(self) -> int:
         return self.pieces[0].since
 
 
@@ -191,7 +191,7 @@ class StepAxis(Struct, frozen=True):
         return self.times[0] <= time_us <= self.times[-1]
 
     @property
-    def began(self) -> int:
+    def start_us(self) -> int:
         return self.times[0]
 
     @property

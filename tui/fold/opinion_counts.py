@@ -74,7 +74,7 @@ class MemberStateCounts:
         self._silent_at = 0
         """The earliest time at which a live observer can have been silent for too long."""
 
-    def count(self, at: int) -> None:
+    def recount(self, at: int) -> None:
         """Update the counts for all nodes whose views have changed."""
         rows, stale = self._rows, self._rows.written
         if at > self._silent_at:
@@ -123,7 +123,7 @@ class MemberStateCounts:
         return False
 
     @property
-    def split(self) -> bool:
+    def is_split(self) -> bool:
         """Whether the cluster is split into two or more groups, as in `agreement.divided`."""
         if self._split is None:
             self._split = self._compute_is_split()

@@ -99,7 +99,7 @@ class LiveBuffer(FactTimeline):
     def iter_records(self) -> Iterator[FactChunk | PackedView | RecordedMark]:
         """Return a snapshot of the buffered views, chunks and marks, in the order of a `.rec` file."""
         self._unindex_open_chunk()
-        self._chunker.cut()
+        self._chunker.flush_chunk()
         self._finish_compression()
         chunks, views, marks = self._chunks.copy(), self._views.copy(), self.marks.copy()
         pieces: list[tuple[int, int, FactChunk | PackedView | RecordedMark]] = []

@@ -55,14 +55,14 @@ def write_repaired(
 
 def _copy_records(writer: Writer, records: RecordReader, scan: ScanResult) -> None:
     for offset in scan.unsupported_offsets:
-        _, _, next_offset = records.record(offset)
-        writer.copy_raw_record(records.at(offset, next_offset - offset))
+        _, _, next_offset = records.read_record(offset)
+        writer.copy_raw_record(records.read_bytes(offset, next_offset - offset))
     for t, seq, offset, kind in scan.entries:
         if kind == "lost":
             chunk_facts = gap_facts(offset, t)
             writer.put(FactChunk(t, t, seq, 1, CODEC, pack(chunk_facts.facts, chunk_facts.seen)))
             continue
-        _, body, _ = records.record(offset)
+        _, body, _ = records.read_record(offset)
         match body:
             case FactChunk():
                 writer.put(replace(body, seq0=seq))

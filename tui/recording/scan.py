@@ -111,7 +111,7 @@ class RecordReader:
         self.size = os.fstat(file.fileno()).st_size
         self._checksummed_bytes = 0
 
-    def at(self, offset: int, length: int) -> bytes:
+    def read_bytes(self, offset: int, length: int) -> bytes:
         """Read up to `length` bytes at `offset`. Raises DamagedError if the read fails."""
         try:
             self._file.seek(offset)
@@ -119,19 +119,19 @@ class RecordReader:
         except OSError as error:
             raise DamagedError(f"reading from disk failed ({error.strerror})") from None
 
-    def record(self, offset: int) -> tuple[str, Body | None, int]:
+    def read_record(self, offset: int) -> tuple[str, Body | None, int]:
         """Read the record at `offset`, and return its type, its body and the offset of the next
         record.
 
         The body is None if the type is unknown. Raises DamagedError if the record is invalid.
         """
-        head = self.at(offset, HEAD.size)
+        head = self.read_bytes(offset, HEAD.size)
         if len(head) < HEAD.size:
             raise DamagedError("the file ends in the middle of a record")
         length, type_byte, crc = HEAD.unpack(head)
         if length > min(BODY_BYTES_MAX, self.size - offset - HEAD.size):
             raise DamagedError("a record extends past the end of the file")
-        data = self.at(offset + HEAD.size, length)
+        data = self.read_bytes(offset + HEAD.size, length)
         if len(data) < length or zlib.crc32(data, zlib.crc32(type_byte)) != crc:
             raise DamagedError(f"the record at byte {offset:,} is damaged")
         kind = type_byte.decode("latin-1")
@@ -143,7 +143,7 @@ class RecordReader:
         """
         while offset < self.size:
             try:
-                block = self.at(offset, WINDOW_BYTES + HEAD.size)
+                block = self.read_bytes(offset, WINDOW_BYTES + HEAD.size)
             except DamagedError:
                 return self.size
             for candidate in _RECORD_START.finditer(block):
@@ -162,7 +162,7 @@ class RecordReader:
             return False
         self._checksummed_bytes += body_bytes
         try:
-            self.record(offset)
+            self.read_record(offset)
         except DamagedError:
             return False
         return True
@@ -185,7 +185,7 @@ def _iter_valid_records(
     while offset < records.size:
         scan.ended = False
         try:
-            kind, body, next_offset = records.record(offset)
+            kind, body, next_offset = records.read_record(offset)
         except DamagedError:
             valid_offset = records.find_next_record(offset + 1)
             scan.damaged_ranges += 1
@@ -195,7 +195,7 @@ def _iter_valid_records(
             continue
         if kind == "Z":
             offset = next_offset
-            while records.at(offset, len(MAGIC)) == MAGIC:
+            while records.read_bytes(offset, len(MAGIC)) == MAGIC:
                 # The magic bytes appear twice where two files were concatenated.
                 offset += len(MAGIC)
                 scan.ended = True
@@ -279,7 +279,7 @@ def last_index_offset(records: RecordReader) -> int:
     """Read the file's footer, and return the offset of the last index record. Return -1 if there is
     no footer.
     """
-    tail = records.at(max(0, records.size - TAIL_BYTES), TAIL_BYTES)
+    tail = records.read_bytes(max(0, records.size - TAIL_BYTES), TAIL_BYTES)
     if len(tail) < TAIL_BYTES or not tail.endswith(MAGIC):
         return -1
     offset = int(OFFSET.unpack_from(tail, HEAD.size)[0])

@@ -251,7 +251,7 @@ def _open_for_fault(
             updated = replace(incident, fault=fault, began=began, confirmed=True)
             return (*incidents[:index], updated, *incidents[index + 1 :])
     announced_leave = any(
-        opinion.state is MemberState.LEFT for opinion in cluster.observers(subject).values()
+        opinion.state is MemberState.LEFT for opinion in cluster.opinions_about(subject).values()
     )
     if not node.epoch or node.departed or (announced_leave and not fault):
         return incidents
@@ -274,7 +274,7 @@ def _open_for_failure_report(
         or not cluster.is_live(fact.node)
     ):
         return incidents
-    views = cluster.observers(subject)
+    views = cluster.opinions_about(subject)
     existing = next((i for i in incidents if i.subject == subject and not i.ended), None)
     has_returned = existing is not None and _member_returned_at(existing)
     if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
@@ -337,7 +337,7 @@ def _add_incident(
     stages = tuple(IncidentStage(name) for name in STAGES)
     incident = Incident(subject, epoch, began_at, fault, stages, confirmed=confirmed)
     if _is_suspected_only_by_failed_nodes(
-        incident, incidents, open_subjects(incidents), cluster.observers(subject)
+        incident, incidents, open_subjects(incidents), cluster.opinions_about(subject)
     ):
         return incidents
     closed = tuple(
@@ -358,7 +358,7 @@ def _close_superseded(
     if back.open and incident.epoch < epoch > cluster.node(incident.subject).epoch:
         # Nodes keep their facts in memory, so the only trace of the intermediate epoch is that
         # other nodes saw it alive.
-        update.end("back", back.began)
+        update.end_stage("back", back.began)
         update.finish(back.began)
         closed = update.to_incident()
         # The counts include events of the next failure, so reset them.
@@ -387,7 +387,7 @@ def _reopen_for_rejoined_members(
         restarted = cluster.node(old.subject).epoch > old.epoch
         alive_opinions = [
             o
-            for o in cluster.observers(old.subject).values()
+            for o in cluster.opinions_about(old.subject).values()
             if o.state is MemberState.ALIVE and o.since > old.began
         ]
         if restarted or alive_opinions:
@@ -412,7 +412,7 @@ def _is_spurious(
     """
     if incident.fault in INJECTED:
         return False
-    views = cluster.observers(incident.subject)
+    views = cluster.opinions_about(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
     return has_left or _is_suspected_only_by_failed_nodes(incident, incidents, subjects, views)
 

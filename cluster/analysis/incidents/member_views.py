@@ -194,7 +194,7 @@ class ObservedCluster(Struct, frozen=True, dict=True):
             vars(after)["by_subject"] = vars(self).pop("by_subject")
         return after
 
-    def observers(self, subject: NodeId) -> Mapping[NodeId, Opinion]:
+    def opinions_about(self, subject: NodeId) -> Mapping[NodeId, Opinion]:
         """Return the state that each other live node reports for the member `subject`.
 
         The result is valid only until the next fact is applied.

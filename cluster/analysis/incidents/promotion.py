@@ -22,8 +22,8 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
     ended_at = update.ended or update["back"].ended
     if ended_at:  # The subject is still the master, or its replacement wasn't observed.
         for name in PROMOTION:
-            update.end(name, ended_at, overtaken=True)
-        update.skip(*PROMOTION)
+            update.end_stage(name, ended_at, overtaken=True)
+        update.skip_stages(*PROMOTION)
         return
     views = [n for n in cluster.nodes if n in update.views]
     leads_by_observer = {
@@ -33,13 +33,13 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
         return
     led = max(leads.get(subject, 0) for leads in leads_by_observer.values())
     if led and not update["promoted"].settled:
-        update.count("promoted", max(update["promoted"].count, led))
+        update.set_stage_count("promoted", max(update["promoted"].count, led))
     if not update["dead"].began:
         return
     if not update["promoted"].count:
-        update.skip(*PROMOTION)
+        update.skip_stages(*PROMOTION)
         return
-    update.begin("promoted", update["dead"].began, update["dead"].witness)
+    update.begin_stage("promoted", update["dead"].began, update["dead"].witness)
     lagging = [n for n, leads in leads_by_observer.items() if leads.get(subject)]
     successors = {
         n: cluster.node(n).successors.get(subject) for n in leads_by_observer if n not in lagging
@@ -48,20 +48,20 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
         (successor for successor in successors.values() if successor is not None), None
     )
     if successor is None:
-        update.wait("promoted", f"a replica of {subject} to be elected", code="election")
+        update.set_wait_reason("promoted", f"a replica of {subject} to be elected", code="election")
         return
-    update.end("promoted", update.fact.at, successor)
-    update.begin("covered", update["promoted"].ended, successor)
+    update.end_stage("promoted", update.fact.at, successor)
+    update.begin_stage("covered", update["promoted"].ended, successor)
     if lagging:
         verb = "routes" if len(lagging) == 1 else "route"
-        update.wait(
+        update.set_wait_reason(
             "covered",
             f"{name_list(lagging)} still {verb} clients to {subject}",
             code="routing",
             nodes=lagging,
         )
     else:
-        update.end("covered", update.fact.at, update.fact.node)
+        update.end_stage("covered", update.fact.at, update.fact.node)
 
 
 def _insert_promotion_stages(update: IncidentUpdate) -> None:

@@ -75,15 +75,15 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
 def _update_stage_counts(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
-        update.count("rebuilt", update["rebuilt"].count + 1)
+        update.set_stage_count("rebuilt", update["rebuilt"].count + 1)
     elif (
         isinstance(payload, HintsDelivered)
         and payload.target == update.subject
         and payload.delivered
     ):
         if update["back"].began:  # Otherwise, the links work and the return is reported soon.
-            update.begin("returned", update.fact.at, update.fact.node)
-        update.count("returned", update["returned"].count + payload.delivered)
+            update.begin_stage("returned", update.fact.at, update.fact.node)
+        update.set_stage_count("returned", update["returned"].count + payload.delivered)
 
 
 def _update_detection_stages(update: IncidentUpdate) -> None:
@@ -94,8 +94,8 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
         return
     epoch = update.incident.epoch
     fault_causes = update.incident.milestone("fault").causes
-    update.begin("silent", update.incident.began, NOBODY, fault_causes)
-    update.wait("silent", "a node to detect the failure", code="detection")
+    update.begin_stage("silent", update.incident.began, NOBODY, fault_causes)
+    update.set_wait_reason("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
     if not accused or (
         len(accused) < len(update.views) and not _current_failure_reports(update, accused)
@@ -104,25 +104,25 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     first, since = _first_failure_report(_current_failure_reports(update, accused) or accused)
     update.move_transition_earlier("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
-        update.end("silent", since, first)
-        update.begin("suspected", max(since, update.incident.began), first)
+        update.end_stage("silent", since, first)
+        update.begin_stage("suspected", max(since, update.incident.began), first)
     suspected = update["suspected"]
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
     if not dead:
         due = min((o.due for o in accused.values() if o.due), default=0)
         waiting = f"{update.subject} to respond; {format_names_with_verb(list(accused), 'suspects', 'suspect')} it"
-        update.wait("suspected", waiting, due, code="refutation", nodes=accused)
+        update.set_wait_reason("suspected", waiting, due, code="refutation", nodes=accused)
         return
     declarer = min(_current_failure_reports(update, dead) or dead, key=lambda n: (dead[n].since, n))
     update.move_transition_earlier("suspected", "dead", dead[declarer].since, declarer)
     if suspected.open or not update["dead"].began:
-        update.end("suspected", dead[declarer].since, declarer)
-        update.begin("dead", max(dead[declarer].since, suspected.began), declarer)
+        update.end_stage("suspected", dead[declarer].since, declarer)
+        update.begin_stage("dead", max(dead[declarer].since, suspected.began), declarer)
     if update.incident.fault == "partition":
         update.record_declared_dead_times(_current_failure_reports(update, dead))
     unaware = [n for n in update.views if n not in dead]
     if unaware:
-        update.wait(
+        update.set_wait_reason(
             "dead",
             f"{format_names_with_verb(unaware, 'has', 'have')} not received the update yet",
             code="gossip",
@@ -130,7 +130,7 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
         )
     elif not update["dead"].settled:
         last = max(dead, key=lambda n: (dead[n].since, n))
-        update.end("dead", dead[last].since, last)
+        update.end_stage("dead", dead[last].since, last)
 
 
 def _current_failure_reports(
@@ -168,13 +168,15 @@ def _update_hints_stage(update: IncidentUpdate) -> None:
     if total and not update["back"].began:
         first = update.incident.milestone("fallback write")
         largest_holder = max(hint_counts, key=lambda n: hint_counts[n])
-        update.begin(
+        update.begin_stage(
             "hints", first.at or update.fact.at, first.witness or largest_holder, first.causes
         )
     if update["hints"].began:
-        update.count("hints", max(update["hints"].count, total + update["returned"].count))
+        update.set_stage_count(
+            "hints", max(update["hints"].count, total + update["returned"].count)
+        )
     if total:
-        update.wait(
+        update.set_wait_reason(
             "hints",
             f"{total:,} stored for {update.subject} on {name_list(hint_counts)}",
             code="hints-stored",
@@ -194,8 +196,8 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     removed_in_epoch = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
     if removed_in_epoch:
         first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
-        update.end("hints", removed_in_epoch[first].since, first)
-        update.begin("rebuilt", removed_in_epoch[first].since, first)
+        update.end_stage("hints", removed_in_epoch[first].since, first)
+        update.begin_stage("rebuilt", removed_in_epoch[first].since, first)
     if not update["rebuilt"].open:
         return
     cluster = update.cluster
@@ -208,7 +210,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     rings = {cluster.node(n).ring for n in update.views}
     stale = [n for n in update.views if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
-        update.wait(
+        update.set_wait_reason(
             "rebuilt",
             f"{name_list(lagging)} to remove {update.subject} from the ring",
             code="ring-removal",
@@ -216,16 +218,16 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         )
     elif filling:
         remaining = sum(filling.values())
-        update.wait(
+        update.set_wait_reason(
             "rebuilt",
             f"{format_names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
             code="transfers",
             nodes=filling,
         )
     elif len(rings) > 1 or stale:
-        update.wait("rebuilt", "all nodes to use the new ring", code="same-ring")
+        update.set_wait_reason("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
-        update.end("rebuilt", update.fact.at, update.fact.node)
+        update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
 
 def _close_if_member_left(update: IncidentUpdate) -> bool:
@@ -250,9 +252,9 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
         at = _member_back_at(update, restarted)
         if not at:
             code, text = _rejoin_wait_reason(update)
-            update.wait("back", text, code=code)
+            update.set_wait_reason("back", text, code=code)
             return
-        update.begin("back", at, update.subject)
+        update.begin_stage("back", at, update.subject)
     required_epoch = node.epoch if restarted else incident.epoch
     alive_opinions = {
         n: o
@@ -261,9 +263,9 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
     }
     missing = [n for n in update.views if n not in alive_opinions]
     if not cluster.is_live(update.subject):
-        update.wait("back", f"{update.subject} to report", code="reports")
+        update.set_wait_reason("back", f"{update.subject} to report", code="reports")
     elif missing:
-        update.wait(
+        update.set_wait_reason(
             "back",
             f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet",
             code="gossip",
@@ -274,10 +276,10 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
         at = max(update["back"].began, alive_opinions[last].since)
         if restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
-                update.end(name, min(at, update["back"].began), overtaken=True)
-        update.end("hints", at)
-        update.skip("suspected", "dead", "hints", "rebuilt")
-        update.end("back", at, last)
+                update.end_stage(name, min(at, update["back"].began), overtaken=True)
+        update.end_stage("hints", at)
+        update.skip_stages("suspected", "dead", "hints", "rebuilt")
+        update.end_stage("back", at, last)
 
 
 def _is_detected_or_expired(update: IncidentUpdate) -> bool:
@@ -377,10 +379,10 @@ def _handle_false_alarm(update: IncidentUpdate) -> bool:
         return False
     last = max(update.views, key=lambda n: (update.views[n].since, n))
     at = max(update.views[last].since, update["suspected"].began)
-    update.end("suspected", at, last)
+    update.end_stage("suspected", at, last)
     if update["hints"].began:
-        update.begin("back", at, last)
-    update.end("back", at, last)
+        update.begin_stage("back", at, last)
+    update.end_stage("back", at, last)
     return _close_false_alarm(update, at)
 
 
@@ -390,7 +392,7 @@ def _close_false_alarm(update: IncidentUpdate, at: int) -> bool:
     """
     update.false_alarm = True
     if update["hints"].began:
-        update.end("hints", max(at, update["hints"].began))
+        update.end_stage("hints", max(at, update["hints"].began))
         _update_catch_up_stage(update)
         if not update["returned"].settled:
             return True
@@ -407,9 +409,9 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
         return
     cluster, subject = update.cluster, update.subject
     if not update["hints"].began and not update["rebuilt"].began and not update["returned"].began:
-        update.skip("returned")
+        update.skip_stages("returned")
         return
-    update.begin("returned", update["back"].ended, update["back"].witness)
+    update.begin_stage("returned", update["back"].ended, update["back"].witness)
     hint_counts = cluster.hint_counts_for(subject)
     remaining = sum(hint_counts.values())
     removed = bool(update["rebuilt"].began)
@@ -421,22 +423,22 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
         if cluster.is_live(n)
     )
     if remaining:
-        update.wait(
+        update.set_wait_reason(
             "returned",
             f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}",
             code="hints-delivered",
             nodes=hint_counts,
         )
     elif pending_partitions:
-        update.wait(
+        update.set_wait_reason(
             "returned",
             f"{subject} is still receiving {format_partition_count(pending_partitions)}",
             code="transfers",
         )
     elif not fresh:
-        update.wait("returned", "fresh reports", code="reports")
+        update.set_wait_reason("returned", "fresh reports", code="reports")
     else:
-        update.end("returned", update.fact.at, update.fact.node)
+        update.end_stage("returned", update.fact.at, update.fact.node)
 
 
 def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
@@ -462,9 +464,9 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
         if stale:
             _wait_for_reports(update, "trees clean", stale)
         else:
-            update.skip("trees clean")  # No live node shares a hash tree with the subject.
+            update.skip_stages("trees clean")  # No live node shares a hash tree with the subject.
         return
-    update.begin("trees clean", since, update["back"].witness)
+    update.begin_stage("trees clean", since, update["back"].witness)
     lagging = {
         n if n != subject else comparison.peer for n, comparison in pairs if comparison.at <= since
     }
@@ -473,14 +475,14 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     }
     if lagging:
         possessive = "its" if len(lagging) == 1 else "their"
-        update.wait(
+        update.set_wait_reason(
             "trees clean",
             f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s",
             code="tree-comparison",
             nodes=lagging,
         )
     elif differing:
-        update.wait(
+        update.set_wait_reason(
             "trees clean",
             f"{subject} to repair replicas that differ from {name_list(differing)}",
             code="tree-repair",
@@ -489,11 +491,13 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     elif stale:
         _wait_for_reports(update, "trees clean", stale)
     else:
-        update.end("trees clean", update.fact.at, update.fact.node)
+        update.end_stage("trees clean", update.fact.at, update.fact.node)
 
 
 def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[NodeId]) -> None:
-    update.wait(stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes)
+    update.set_wait_reason(
+        stage, f"the next report from {name_list(nodes)}", code="reports", nodes=nodes
+    )
 
 
 def _update_view_agreement_stage(update: IncidentUpdate) -> None:
@@ -509,22 +513,26 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
     )
     if not rejoined and not replaced:
         if update["one view"].open:  # The subject is returning, so the ring will change again.
-            update.restart("one view")
+            update.reset_stage("one view")
         return
     since = update["back"].ended if rejoined else update["rebuilt"].ended
-    update.begin("one view", max(since, update["returned"].ended), update.fact.node)
+    update.begin_stage("one view", max(since, update["returned"].ended), update.fact.node)
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
     stale = [n for n in live if cluster.node(n).reported_at < update["one view"].began]
     subject_node = cluster.node(update.subject)
     if len(views) > 1:
-        update.wait("one view", f"{len(live)} nodes to agree on the members", code="same-members")
+        update.set_wait_reason(
+            "one view", f"{len(live)} nodes to agree on the members", code="same-members"
+        )
     elif len(rings) > 1:
-        update.wait("one view", f"{len(live)} nodes to use the same ring", code="same-ring")
+        update.set_wait_reason(
+            "one view", f"{len(live)} nodes to use the same ring", code="same-ring"
+        )
     # The subject is a replica that is still syncing.
     elif rejoined and subject_node.table is not None and subject_node.pending_partitions:
-        update.wait(
+        update.set_wait_reason(
             "one view",
             f"{update.subject} to replicate {format_partition_count(subject_node.pending_partitions)} from its master",
             code="transfers",
@@ -532,7 +540,7 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
     elif stale:
         _wait_for_reports(update, "one view", stale)
     elif live:
-        update.end("one view", update.fact.at, update.fact.node)
+        update.end_stage("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:
         return
     if not rejoined:

@@ -37,7 +37,7 @@ class IncidentUpdate:
         self.stages: dict[StageName, IncidentStage] = {
             stage.name: stage for stage in incident.stages
         }
-        self.views = cluster.observers(incident.subject)
+        self.views = cluster.opinions_about(incident.subject)
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
         self.declarations = incident.declarations
@@ -49,7 +49,7 @@ class IncidentUpdate:
     def __getitem__(self, name: StageName) -> IncidentStage:
         return self.stages[name]
 
-    def begin(
+    def begin_stage(
         self, name: StageName, at: int, witness: NodeId, causes: tuple[FactId, ...] = ()
     ) -> None:
         """Begin a stage, unless it has already begun or was skipped.
@@ -61,7 +61,7 @@ class IncidentUpdate:
             causes = causes or self._causing_fact_ids(witness)
             self._store_stage(replace(self.stages[name], began=at, witness=witness, causes=causes))
 
-    def end(
+    def end_stage(
         self, name: StageName, at: int, witness: NodeId = NOBODY, *, overtaken: bool = False
     ) -> None:
         stage = self.stages[name]
@@ -81,7 +81,7 @@ class IncidentUpdate:
             )
         )
 
-    def restart(self, name: StageName) -> None:
+    def reset_stage(self, name: StageName) -> None:
         """Reset a stage to its initial state, discarding its progress."""
         self._store_stage(IncidentStage(name))
 
@@ -101,7 +101,7 @@ class IncidentUpdate:
                 replace(stage, began=at, witness=observer, causes=causes or stage.causes)
             )
 
-    def skip(self, *names: StageName) -> None:
+    def skip_stages(self, *names: StageName) -> None:
         """Mark the named stages as skipped, except those that have already begun."""
         for name in names:
             if not self.stages[name].began:
@@ -111,7 +111,7 @@ class IncidentUpdate:
                     )
                 )
 
-    def wait(
+    def set_wait_reason(
         self,
         name: StageName,
         waiting_on: str,
@@ -131,7 +131,7 @@ class IncidentUpdate:
         if waiting != stage:
             self._store_stage(waiting)
 
-    def count(self, name: StageName, number: int) -> None:
+    def set_stage_count(self, name: StageName, number: int) -> None:
         if self.stages[name].count != number:
             self._store_stage(replace(self.stages[name], count=number))
 
@@ -149,8 +149,8 @@ class IncidentUpdate:
     def finish(self, at: int, *, false_alarm: bool = False) -> None:
         """Close the incident by ending its open stages and skipping those that haven't begun."""
         for name in list(self.stages):
-            self.end(name, at, overtaken=True)
-            self.skip(name)
+            self.end_stage(name, at, overtaken=True)
+            self.skip_stages(name)
         self.ended = at
         self.false_alarm = false_alarm
 

@@ -143,7 +143,7 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
         [
             write,
             last,
-            *(d for d in history if d.changes and d is not write and _might_have_read(last, d)),
+            *(d for d in history if d.is_mutation and d is not write and _might_have_read(last, d)),
         ],
         siblings=False,
         complete=True,

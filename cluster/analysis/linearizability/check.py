@@ -95,7 +95,9 @@ def check_key_linearizable(
     complete: bool = True,
     states_max: int = HISTORY_CHECK.states_max,
 ) -> KeyVerdict:
-    relevant = [d for d in operations if (d.may_have_applied if d.changes else d.outcome == "ok")]
+    relevant = [
+        d for d in operations if (d.may_have_applied if d.is_mutation else d.outcome == "ok")
+    ]
     anomaly = find_impossible_read(KeyHistory(operations, siblings=False, complete=complete))
     if anomaly is not None:
         return KeyVerdict(key, "no", len(relevant), 0, anomaly)

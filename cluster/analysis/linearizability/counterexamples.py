@@ -40,7 +40,7 @@ class ValueCluster(Struct, frozen=True):
         group of operations must come both before and after the group `other`, which is impossible.
         """
         after = [op for op in self.operations if op.invoked > other.earliest_end]
-        witnesses = [op for op in self.operations if op.changes]
+        witnesses = [op for op in self.operations if op.is_mutation]
         if self.earliest_end >= 0:
             witnesses.append(min(self.operations, key=lambda op: op.applied_no_later_than))
         witnesses.append(min(after, key=lambda op: op.ended or NEVER))
@@ -88,7 +88,7 @@ def find_value_clusters(operations: Sequence[ClientOperation]) -> list[ValueClus
     for op in operations:
         value = op.value if op.kind == "write" else next(iter(op.read_values), None)
         groups.setdefault(None if op.kind == "delete" else value, []).append(op)
-        if op.changes:
+        if op.is_mutation:
             times = 2 if op.retried or op.kind == "delete" else 1
             writes[value] = writes.get(value, 0) + times
     return [
@@ -155,13 +155,15 @@ def _shortest_failing_prefix(
 
 def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[ClientOperation]:
     now = finished_ops[count - 1].ended or NEVER
-    in_progress = [op for op in finished_ops[count:] if op.changes and op.invoked <= now]
+    in_progress = [op for op in finished_ops[count:] if op.is_mutation and op.invoked <= now]
     return [*finished_ops[:count], *(_as_pending(op) for op in in_progress)]
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
     return (
-        replace(op.plain(), ended=0, outcome="maybe", retried=False) if op.outcome == "ok" else op
+        replace(op.as_base_operation(), ended=0, outcome="maybe", retried=False)
+        if op.outcome == "ok"
+        else op
     )
 
 
@@ -186,7 +188,7 @@ def _remove_operations(
     if not deletes:
         return remaining
     certain_writes = sorted(
-        (d.ended, d.invoked) for d in remaining if d.changes and d.applied_no_later_than < NEVER
+        (d.ended, d.invoked) for d in remaining if d.is_mutation and d.applied_no_later_than < NEVER
     )
     began = list(accumulate((invoked for _, invoked in certain_writes), max, initial=-1))
 

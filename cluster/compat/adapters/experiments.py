@@ -93,7 +93,7 @@ def room_call(room: str, body: dict[str, Any], *, again: bool = False) -> Any:
 def score(self: QuizClient, asks: list[tuple[str, str]]) -> int:
     """Send correct answers to quiz rooms, and return the number of answers that were acknowledged."""
     before = sum(self.acknowledged.values())
-    self.answer(asks)
+    self.submit_answers(asks)
     return (sum(self.acknowledged.values()) - before) // POINTS
 
 
@@ -130,8 +130,8 @@ class Stage(PairCluster):
         self.names, self.steps = self.expected, self._pair_run.steps
         self.progress = progress or (lambda _line: None)
         self.start_initial_nodes(size)
-        self.settle()
-        self.note(f"{size} nodes, all agree")
+        self.wait_until_stable()
+        self.log_step(f"{size} nodes, all agree")
 
     nodes = PairCluster.running
 
@@ -149,7 +149,7 @@ class Stage(PairCluster):
         self.world.send_as(name, to, body)
 
     def call(self, name: str, request: Any) -> Any:
-        return self.load([(name, request)])[0].response
+        return self.send_batch([(name, request)])[0].response
 
 
 class Beliefs:

@@ -53,12 +53,12 @@ def waiting_to_write(self: LoadHistory) -> int | None:
 
 
 def operations(self: LoadHistory) -> tuple[ClientOperation, ...]:
-    return tuple(operation.plain() for operation in self.operations.values())
+    return tuple(operation.as_base_operation() for operation in self.operations.values())
 
 
 def operations_of(history: Any, *, typed_too: bool = True) -> tuple[ClientOperation, ...]:
     for op in history.operations.values():  # A program that edits an `Op` doesn't set this field.
-        op.retried = op.changes and op.outcome == "ok" and op.unrejected_tries > 1
+        op.retried = op.is_mutation and op.outcome == "ok" and op.unrejected_tries > 1
     return tuple(op for op in operations(history) if typed_too or not history.updates(op.key))
 
 

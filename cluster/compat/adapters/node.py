@@ -41,7 +41,7 @@ def drain_outbox(self: Outbox) -> list[Any]:
 
 
 def count_valid_votes(self: Any) -> int:
-    return len(self.supporters()) + self.own_vote_counts
+    return len(self.nodes_that_voted_for_us()) + self.own_vote_counts
 
 
 def fence_message(self: Any, partition: int, key: bytes, versions: Any) -> str:

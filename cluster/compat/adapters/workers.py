@@ -129,7 +129,7 @@ def serve_frames(source: BinaryIO, sink: BinaryIO) -> int:
                 return 2
             session, request = WatchSession(request), Play(0, 0)
             reduce_gc_frequency()
-        body = msgspec.msgpack.encode(session.answer(request))
+        body = msgspec.msgpack.encode(session.handle_command(request))
         sink.write(len(body).to_bytes(LENGTH_BYTES, "big") + body)
         sink.flush()
     return 0

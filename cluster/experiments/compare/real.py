@@ -247,7 +247,7 @@ class RealProcessComparison:
         """Measured start and end of each fault episode, in microseconds since the clients started.
         """
 
-    async def play(self, on_progress: ElapsedCallback) -> ArchitectureResult:
+    async def run_schedule(self, on_progress: ElapsedCallback) -> ArchitectureResult:
         """Start the cluster, run the schedule and return the evaluated result. Raises LabError on
         failure.
         """
@@ -452,6 +452,6 @@ async def compare_on_real_processes(
 
             on_elapsed(0)
             order = ComparisonJob(schedule_plan.name, seed, name, duration_us)
-            rows.append(await RealProcessComparison(order).play(on_elapsed))
+            rows.append(await RealProcessComparison(order).run_schedule(on_elapsed))
             completed_s += schedule_plan.lasting_us // SECOND
         yield replace(build_comparison(schedule_plan.name, seed, duration_us, rows), real=True)

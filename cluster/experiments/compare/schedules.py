@@ -305,7 +305,7 @@ class ScheduledClients(KeyClients):
     def finished_operations(self) -> tuple[ClientOperation, ...]:
         """Return the finished operations in order of completion."""
         finished = [op for op in self.log.operations.values() if op.ended]
-        return tuple(op.plain() for op in sorted(finished, key=lambda op: op.ended))
+        return tuple(op.as_base_operation() for op in sorted(finished, key=lambda op: op.ended))
 
     def _start_request(self, planned: PlannedRequest) -> None:
         hot = planned.key.startswith("h")
@@ -356,7 +356,7 @@ class ScheduledClients(KeyClients):
         """Record that the client stopped waiting for an operation. A read is recorded as failed. A
         write that might have been applied is recorded as having an unknown outcome.
         """
-        unsure = operation.changes and operation.unrejected_tries
+        unsure = operation.is_mutation and operation.unrejected_tries
         self.log.end(operation, "maybe" if unsure else "failed", self.now)
 
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:

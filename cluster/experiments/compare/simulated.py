@@ -178,7 +178,7 @@ class ComparedCluster:
             and not any(node.hints.counts_by_target() for node in cluster.running())
         )
 
-    def settle(self, keys: list[str]) -> int | None:
+    def wait_for_convergence(self, keys: list[str]) -> int | None:
         """Wait until the nodes agree and all replicas of `keys` are equal.
 
         Return the elapsed time in microseconds, or None on timeout.
@@ -195,7 +195,7 @@ class ComparedCluster:
         except NotReachedError:
             return None
 
-    def read(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
+    def read_final_values(self, keys: list[str]) -> dict[str, tuple[str, ...]]:
         """Read every key, retrying on other nodes. Keys that no node returns are omitted from the
         result.
         """
@@ -279,8 +279,8 @@ def run_simulation(order: ComparisonJob) -> ComparedRun:
     messages = world.delivered - delivered_before
     until = world.now
     compared.faults.heal()
-    settled = compared.settle(keys)
-    final = compared.read(keys)
+    settled = compared.wait_for_convergence(keys)
+    final = compared.read_final_values(keys)
     spans = clip_spans(masters.spans, began, until)
     evidence = build_run_history(order, schedule_plan, clients, spans, moves, final)
     discards = discarded_writes_since(masters, began)
@@ -321,7 +321,7 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
             node=node,
             tried=len(node_operations),
             ok=sum(op.outcome == "ok" for op in node_operations),
-            written=sum(op.outcome == "ok" and op.changes for op in node_operations),
+            written=sum(op.outcome == "ok" and op.is_mutation for op in node_operations),
         )
         for node in sorted({op.node for op in during if op.node})
         if (node_operations := [op for op in during if op.node == node])

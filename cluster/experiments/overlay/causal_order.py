@@ -60,7 +60,7 @@ class CausalDeliveryBuffer:
         """Number of broadcasts that are currently waiting for a dependency."""
         return len(self._waiting)
 
-    def write(self, dot: Dot, body: bytes) -> BroadcastMessage | None:
+    def create_broadcast(self, dot: Dot, body: bytes) -> BroadcastMessage | None:
         """Create a local broadcast and mark it as delivered. Return None if it has too many
         dependencies.
         """

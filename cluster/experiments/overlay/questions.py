@@ -61,7 +61,7 @@ class CausalOrderExperiment:
         """The question that each answer belongs to."""
         self._counts = CausalOrderResult()
 
-    def play(self) -> CausalOrderResult:
+    def run(self) -> CausalOrderResult:
         """Publish the questions, run until all broadcasts have spread, and return the counts."""
         world, count = self._world, self._counts
         world.watchers.append(self._on_delivery)
@@ -81,7 +81,9 @@ class CausalOrderExperiment:
         return count
 
     def _publish_broadcast(self, author: PeerId, body: bytes) -> Dot:
-        broadcast = self._causal_buffers[author].write(self._world.peers[author].next_dot(), body)
+        broadcast = self._causal_buffers[author].create_broadcast(
+            self._world.peers[author].next_dot(), body
+        )
         assert broadcast is not None, "a broadcast exceeded the limit on dependencies"
         self._read[author].add(broadcast.dot)
         return self._world.send_along_tree(author, broadcast)

@@ -141,13 +141,13 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     )
 
     world.air = REORDERING
-    by_arrival = CausalOrderExperiment(world, ordered=False).play()
+    by_arrival = CausalOrderExperiment(world, ordered=False).run()
     note(
         "wrong",
         world.now,
         "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)",
     )
-    by_cause = CausalOrderExperiment(world, ordered=True).play()
+    by_cause = CausalOrderExperiment(world, ordered=True).run()
     note("right", world.now, "messages are delivered in causal order over the same links")
     world.air = EVEN_DELAYS
     return OverlayRun(

@@ -31,7 +31,8 @@ from cluster.experiments.overlay.messages import (
     WakeAt,
 )
 from cluster.experiments.overlay.peer import OverlayPeer
-from cluster.sim.simulator import RandomStreams, below
+from cluster.sim.network import fast_randrange
+from cluster.sim.simulator import RandomStreams
 
 JOIN_EVERY_US: Final = 5 * MS
 """Interval between the starts of two new peers, in microseconds."""
@@ -125,7 +126,7 @@ class OverlaySimulation:
         for survivor, peer in self.peers.items():
             for neighbour in peer.view.active:
                 if neighbour in victims:
-                    after = min_us + below(self._delays, max_us - min_us + 1)
+                    after = min_us + fast_randrange(self._delays, max_us - min_us + 1)
                     self._schedule_event(self.now + after, survivor, neighbour, None)
 
     def publish(self, author: PeerId, body: bytes = b"") -> Dot:
@@ -236,7 +237,7 @@ class OverlaySimulation:
         min_us, max_us = delays.latency_us
         if delays.tail and rng.random() < delays.tail:
             max_us = delays.tail_us
-        return min_us + below(rng, max_us - min_us + 1)
+        return min_us + fast_randrange(rng, max_us - min_us + 1)
 
     def _refuse_connection(self, dead: PeerId, caller: PeerId) -> None:
         """Schedule a connection failure for a peer that tried to reach a dead peer."""

@@ -110,7 +110,7 @@ def _measure_broadcast(run: PairRun, variant: Variant, subscribers_per_node: int
     cluster = PairCluster(run, variant, NODES, replace(QUIET, observe=observe))
     for name in cluster.expected:
         cluster.send_checked(name, ListenCommand(TOPIC, subscribers_per_node))
-    cluster.note(
+    cluster.log_step(
         f"{subscribers_per_node} subscribers per node, {NODES * subscribers_per_node} in total"
     )
     publisher = Random(f"{run.seed}/publisher").choice(cluster.expected)
@@ -132,10 +132,10 @@ def _measure_broadcast(run: PairRun, variant: Variant, subscribers_per_node: int
     command = ScatterCommand(TOPIC, PAYLOAD) if per_subscriber else PublishCommand(TOPIC, PAYLOAD)
     cluster.send_checked(publisher, command)
     description = "one message per subscriber" if per_subscriber else "one message per node"
-    cluster.note(f"{publisher} broadcasts with {description}")
+    cluster.log_step(f"{publisher} broadcasts with {description}")
     cluster.run(2 * SECOND + 2 * PULSE_US)
     wire = sum(sent.values())
-    cluster.note(f"{wire} network messages produced {deliveries} deliveries")
+    cluster.log_step(f"{wire} network messages produced {deliveries} deliveries")
     return BroadcastCost(wire, max(sent.values(), default=0), deliveries)
 
 

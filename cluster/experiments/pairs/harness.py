@@ -61,20 +61,20 @@ class PairCluster(SimulatedCluster):
         self._pair_run = pair_run
         self._began = self.world.now
         self.start_initial_nodes(size)
-        self.settle()
-        self.note(f"{size} nodes form a cluster")
+        self.wait_until_stable()
+        self.log_step(f"{size} nodes form a cluster")
 
-    def note(self, text: str) -> None:
+    def log_step(self, text: str) -> None:
         """Add a step to the experiment's record, at the current simulated time."""
         self._pair_run.note(self.way, self.world.now - self._began, text)
 
-    def settle(self) -> None:
+    def wait_until_stable(self) -> None:
         """Wait until all nodes agree on the ring and have received the partitions that they own."""
         self.wait(
             self.settled, AGREED_WITHIN_US, "the nodes agree on the ring and finish transfers"
         )
 
-    def load(
+    def send_batch(
         self,
         asks: Iterable[tuple[str, Request]],
         what: str = "",
@@ -94,7 +94,7 @@ class PairCluster(SimulatedCluster):
         self, puts: Iterable[tuple[str, PutRequest]], concurrency: int = CONCURRENT_REQUESTS
     ) -> None:
         """Send write requests. Raises NotReachedError unless every write is acknowledged."""
-        answers = self.load(puts, "keys written", concurrency)
+        answers = self.send_batch(puts, "keys written", concurrency)
         written = sum(answer.written for answer in answers)
         if written != len(answers):
             raise NotReachedError(
@@ -192,14 +192,14 @@ class QuizClient:
         self._cluster.send_checked(node, room_call(room, {"ask": OPEN_QUESTION}))
         self.acknowledged[room] = 0
 
-    def answer(self, asks: list[tuple[str, str]]) -> None:
+    def submit_answers(self, asks: list[tuple[str, str]]) -> None:
         """Submit a correct answer from a new player for each (node, room) pair."""
         requests: list[tuple[str, RoomRequest]] = []
         for node, room in asks:
             self._players += 1
             body = {"player": f"player-{self._players}", "question": 1, "choice": 1}
             requests.append((node, room_call(room, {"answer": body})))
-        for (_, room), answer in zip(asks, self._cluster.load(requests), strict=True):
+        for (_, room), answer in zip(asks, self._cluster.send_batch(requests), strict=True):
             if isinstance(answer.response, RoomResponse):
                 reply = json.loads(answer.response.reply)
                 if reply.get("right") and not reply["again"]:
@@ -220,9 +220,9 @@ class QuizClient:
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
         """Return the node and the process of every running instance of a room."""
         return [
-            (node.name, node.rooms.running[room])
+            (node.name, node.rooms.running_processes[room])
             for node in self._cluster.running()
-            if room in node.rooms.running
+            if room in node.rooms.running_processes
         ]
 
     def has_single_instance(self, room: str) -> bool:

@@ -187,10 +187,10 @@ def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[Pair
     cluster = _start_cluster(run, variant, ArchitectureConfig("primary", founders, queue_max))
     puts = ((_node_for_request(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
     began = cluster.world.now
-    cluster.load(puts, at_once=QUEUE_MAX // 2)
+    cluster.send_batch(puts, at_once=QUEUE_MAX // 2)
     served_per_s = round(PROBES * SECOND / (cluster.world.now - began), 1)
     bound = f"a queue limit of {queue_max}" if queue_max else "an unbounded queue"
-    cluster.note(f"master {founders[0]} serves {served_per_s:g} requests/s with {bound}")
+    cluster.log_step(f"master {founders[0]} serves {served_per_s:g} requests/s with {bound}")
     return cluster, served_per_s
 
 
@@ -244,7 +244,7 @@ def _measure_overload(
     cluster.run(duration_us)
     cluster.wait(lambda: not open_requests, 10 * SECOND, "every request finishes or times out")
     result.took_us.sort()
-    cluster.note(
+    cluster.log_step(
         f"{result.offered:,} requests in {duration_us / SECOND:g} s, {requests_per_s:,.0f}/s: "
         f"{len(result.took_us):,} acknowledged"
     )
@@ -333,7 +333,9 @@ class PipelineMetrics(Struct):
         source, middle, end = (self.last[index] for index in range(STAGES))
         latency_us = end.p99_us or (self.pulses[-1].oldest_us if self.pulses else 0)
         self.pulses.append(
-            QueueSample(at_us, source.waiting, middle.queue, self.refused, end.left, latency_us)
+            QueueSample(
+                at_us, source.waiting, middle.queue, self.rejected_count, end.left, latency_us
+            )
         )
 
     @property
@@ -354,12 +356,12 @@ class PipelineMetrics(Struct):
         return max((age for _, age in self.ages), default=0)
 
     @property
-    def refused(self) -> int:
+    def rejected_count(self) -> int:
         """Total number of items that all stages rejected."""
         return sum(row.refused for row in self.last.values())
 
     @property
-    def arrived(self) -> int:
+    def produced_count(self) -> int:
         """Total number of items that the source produced."""
         source = self.last[0]
         return source.entered + source.refused + source.waiting
@@ -369,7 +371,7 @@ class PipelineMetrics(Struct):
         """Number of items that were neither finished nor rejected. It is meaningful once the
         pipeline is idle.
         """
-        return self.arrived - self.last[2].left - self.refused
+        return self.produced_count - self.last[2].left - self.rejected_count
 
 
 def measure_queue_series(seed: int, duration_us: int = LASTING_US) -> tuple[FloodSeries, ...]:
@@ -413,7 +415,7 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
             ),
             Figure(
                 "rejected by load shedding",
-                percent(shed.refused, shed.arrived),
+                percent(shed.rejected_count, shed.produced_count),
                 "%",
                 code="shedding-rejected",
             ),
@@ -439,8 +441,8 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
             ),
             check(
                 "load shedding: excess items are rejected and counted",
-                (shed.refused, ">", 0, "rejected"),
-                of=(shed.arrived, "items"),
+                (shed.rejected_count, ">", 0, "rejected"),
+                of=(shed.produced_count, "items"),
             ),
             check(
                 "load shedding: the p99 latency of accepted items stays low",
@@ -454,13 +456,13 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
             ),
             check(
                 "backpressure: no item is rejected",
-                (demand.refused, "==", 0, "rejected"),
-                of=(demand.arrived, "items"),
+                (demand.rejected_count, "==", 0, "rejected"),
+                of=(demand.produced_count, "items"),
             ),
             check(
                 "backpressure: excess items wait at the source, which counts them",
                 (demand.waiting, ">=", round(0.9 * excess_per_s * duration_us / SECOND), "items"),
-                of=(demand.arrived, "items"),
+                of=(demand.produced_count, "items"),
             ),
             check(
                 "all three pipelines eventually process every accepted item",
@@ -470,7 +472,10 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
                     0,
                     "missing",
                 ),
-                of=(unbounded.arrived + shed.arrived + demand.arrived, "items"),
+                of=(
+                    unbounded.produced_count + shed.produced_count + demand.produced_count,
+                    "items",
+                ),
             ),
         ),
     )
@@ -488,7 +493,10 @@ def _pipeline_display_metrics(measures: PipelineMetrics) -> tuple[Figure, ...]:
         ),
         Figure(f"peak p99 latency, {label}", in_seconds(measures.oldest_us, 3), "s", code="oldest"),
         Figure(
-            f"rejected, {label}", percent(measures.refused, measures.arrived), "%", code="rejected"
+            f"rejected, {label}",
+            percent(measures.rejected_count, measures.produced_count),
+            "%",
+            code="rejected",
         ),
     )
 
@@ -534,15 +542,15 @@ def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> Pipe
 
     world.watchers.append(on_fact)
     cluster.send_checked("n2", FlowCommand(_pipeline_spec(variant, duration_us)))
-    cluster.note(
+    cluster.log_step(
         f"{variant}: {OVERLOAD * SERVED_PER_S:,} items/s arrive; the capacity is {SERVED_PER_S:,} items/s"
     )
     cluster.run(duration_us + PULSE_US)
     backlog_note = (
         f", {measures.last[0].waiting:,} waiting at the source" if measures.last[0].waiting else ""
     )
-    cluster.note(
-        f"the overload ends: {measures.last[1].queue:,} items queued on n2, {measures.refused:,} rejected{backlog_note}"
+    cluster.log_step(
+        f"the overload ends: {measures.last[1].queue:,} items queued on n2, {measures.rejected_count:,} rejected{backlog_note}"
     )
 
     def is_idle() -> bool:
@@ -550,7 +558,7 @@ def _overload_pipeline(run: PairRun, variant: FlowWay, duration_us: int) -> Pipe
 
     elapsed_us = cluster.wait(is_idle, DRAINED_WITHIN_US, "all queues are empty")
     cluster.run(SECOND)  # Let items in transit between nodes arrive.
-    cluster.note(
+    cluster.log_step(
         f"the queues drain in {elapsed_us / SECOND:.1f} s; {measures.last[2].left:,} items were processed"
     )
     return measures

@@ -127,18 +127,20 @@ def _measure_join(cluster: PairCluster, seed: int, key_count: int) -> MovedRepli
     cluster.write(puts, CONCURRENT_WRITES)
     cluster.run(SECOND)
     before = _key_locations(cluster)
-    cluster.note(f"{key_count:,} keys are stored as {sum(map(len, before.values())):,} replicas")
+    cluster.log_step(
+        f"{key_count:,} keys are stored as {sum(map(len, before.values())):,} replicas"
+    )
     newcomer = NodeId(f"n{size + 1}")
     cluster.start(newcomer)
-    cluster.note(f"{newcomer} joins")
-    cluster.settle()
+    cluster.log_step(f"{newcomer} joins")
+    cluster.wait_until_stable()
     dropped = lambda: not _has_misplaced_partitions(cluster)  # noqa: E731
     cluster.wait(dropped, MOVED_WITHIN_US, "misplaced replicas are deleted")
     after = _key_locations(cluster)
     gained = [after[key] - before[key] for key in names]
     owners = cluster.node("n1").placement.ring.owners
     moved = sum(map(len, gained))
-    cluster.note(f"{moved:,} replicas have moved")
+    cluster.log_step(f"{moved:,} replicas have moved")
     return MovedReplicas(
         copies=sum(map(len, after.values())),
         moved=moved,
@@ -214,7 +216,7 @@ def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     run.note("wrong", 0, f"{NODES} nodes get one random token each, in {DRAWS} trials")
     run.note("wrong", 0, f"each trial distributes {key_count:,} random keys")
     cluster = PairCluster(run, "right", NODES, replace(QUIET, ring=replace(DEMO.ring, replicas=1)))
-    cluster.note(f"the partition table distributes the same {key_count:,} keys")
+    cluster.log_step(f"the partition table distributes the same {key_count:,} keys")
     rng = Random(f"{run.seed}/keys and tokens")  # verbatim
     hashes = sorted(rng.randrange(CIRCLE) for _ in range(key_count))
     one_token = [_token_imbalance(hashes, 1, rng) for _ in range(DRAWS)]

@@ -82,7 +82,7 @@ class MergeResult(Struct):
     """Number of distinct instances that responded to the final queries through all nodes."""
 
     @property
-    def lost(self) -> int:
+    def lost_points(self) -> int:
         """Number of acknowledged points that are missing at the end."""
         return self.acknowledged - self.shown
 
@@ -100,7 +100,7 @@ def run_merge_experiment(run: PairRun) -> PairOutcome:
         claims=(
             check(
                 "discarding one instance loses acknowledged points",
-                (discarding.lost, ">", 0, "points lost"),
+                (discarding.lost_points, ">", 0, "points lost"),
                 of=(discarding.acknowledged, "acknowledged"),
             ),
             check(
@@ -115,7 +115,7 @@ def run_merge_experiment(run: PairRun) -> PairOutcome:
             ),
             check(
                 "merging: the instance has the points of both sides",
-                (merging.lost, "==", 0, "points missing"),
+                (merging.lost_points, "==", 0, "points missing"),
                 of=(merging.acknowledged, "acknowledged"),
             ),
         ),
@@ -165,7 +165,7 @@ def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -
     cluster = PairCluster(run, variant, NODES)
     quiz, network = QuizClient(cluster), cluster.world.network
     quiz.open(ROOM, "checkpoint", behaviour)
-    cluster.note(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
+    cluster.log_step(f"{ROOM} starts on {quiz.processes(ROOM)[0][0]}")
 
     def serves(side: tuple[str, ...]) -> bool:
         instances = quiz.processes(ROOM)
@@ -175,30 +175,32 @@ def _measure_merge_after_split(run: PairRun, variant: Variant, behaviour: str) -
     minority = _choose_minority_nodes(cluster, rng)
     majority = tuple(name for name in cluster.expected if name not in minority)
     network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
-    cluster.note(f"{' '.join(minority)} are partitioned from {' '.join(majority)}")
+    cluster.log_step(f"{' '.join(minority)} are partitioned from {' '.join(majority)}")
     cluster.wait(
         lambda: serves(minority) and serves(majority), SPLIT_WITHIN_US, "both sides run the room"
     )
     instances_during = len(quiz.processes(ROOM))
-    quiz.answer([(rng.choice(side), ROOM) for side in (minority, majority) for _ in range(PLAYERS)])
+    quiz.submit_answers(
+        [(rng.choice(side), ROOM) for side in (minority, majority) for _ in range(PLAYERS)]
+    )
     acknowledged = quiz.acknowledged[ROOM]
-    cluster.note(
+    cluster.log_step(
         f"both sides run the room and score {acknowledged // POINTS} correct answers in total"
     )
 
     network.heal()
-    cluster.note("the partition heals")
+    cluster.log_step("the partition heals")
     took_us = cluster.wait(
         lambda: quiz.has_single_instance(ROOM),
         SETTLED_WITHIN_US,
         "one instance serves on its home node",
     )
-    cluster.settle()
+    cluster.wait_until_stable()
     cluster.run(SECOND)
     copies = len(quiz.processes(ROOM))
     readings = [quiz.reported_score(name, ROOM) for name in cluster.expected]
     final_points = min(points for points, _ in readings)
-    cluster.note(
+    cluster.log_step(
         f"one instance remains on {readings[0][1].node}, with {final_points} points in total"
     )
     return MergeResult(
@@ -336,7 +338,9 @@ class _RollingRestartRun:
         for room, keep in self._rooms.items():
             self._quiz.open(room, keep)
         self._submit_answers()
-        cluster.note(f"{2 * ROOMS_PER_MODE} rooms are running, half of them without checkpoints")
+        cluster.log_step(
+            f"{2 * ROOMS_PER_MODE} rooms are running, half of them without checkpoints"
+        )
         for name in list(cluster.expected):
             self._restart_node(name)
             self._submit_answers()
@@ -350,15 +354,17 @@ class _RollingRestartRun:
     def _submit_answers(self) -> None:
         """Submit an answer from a new player to every room, spreading the requests over the nodes."""
         names = self._cluster.expected
-        self._quiz.answer([(names[i % len(names)], room) for i, room in enumerate(self._rooms)])
+        self._quiz.submit_answers(
+            [(names[i % len(names)], room) for i, room in enumerate(self._rooms)]
+        )
 
     def _restart_node(self, name: str) -> None:
         cluster = self._cluster
-        room_count = len(cluster.node(name).rooms.running)
+        room_count = len(cluster.node(name).rooms.running_processes)
         self.result.ran += room_count
         if cluster.way == "wrong":
             cluster.kill(name)
-            cluster.note(f"{name} is killed while running {room_count} rooms")
+            cluster.log_step(f"{name} is killed while running {room_count} rooms")
         else:
             cluster.expected.remove(name)
             self._stopping = name
@@ -366,16 +372,16 @@ class _RollingRestartRun:
             has_exited = lambda: cluster.world.host(name).node is None  # noqa: E731
             elapsed_us = cluster.wait(has_exited, GONE_WITHIN_US, f"{name} has drained and exited")
             self._stopping = ""
-            cluster.note(
+            cluster.log_step(
                 f"{name} migrates {room_count} rooms and exits after {elapsed_us / SECOND:.1f} s"
             )
         cluster.run(DOWN_US)
         cluster.start(name, tuple(cluster.expected))
-        cluster.settle()
+        cluster.wait_until_stable()
         cluster.wait(
             self._all_rooms_serving, SERVING_WITHIN_US, "every room serves on its home node"
         )
-        cluster.note(f"{name} has restarted, and all rooms are available")
+        cluster.log_step(f"{name} has restarted, and all rooms are available")
 
     def _all_rooms_serving(self) -> bool:
         return all(map(self._quiz.has_single_instance, self._rooms))
@@ -387,7 +393,7 @@ class _RollingRestartRun:
             result.acknowledged[keep] += acknowledged
             result.lost[keep] += acknowledged - self._quiz.reported_score(node, room)[0]
         answers = sum(result.acknowledged.values()) // POINTS
-        self._cluster.note(f"{answers} quiz answers were acknowledged in total")
+        self._cluster.log_step(f"{answers} quiz answers were acknowledged in total")
 
 
 KILL_DEPLOY: Final = Pair(

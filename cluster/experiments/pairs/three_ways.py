@@ -83,7 +83,7 @@ class RoomHistory(Struct, frozen=True):
         return self.moments[-1]
 
     @property
-    def lost(self) -> int:
+    def lost_points(self) -> int:
         """Number of submitted points that are missing from the final scores. The stored total and
         the sum of the teams' scores can differ, so the lower of the two is used.
         """
@@ -135,7 +135,7 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
     actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
     def log_result(variant: Variant, history: RoomHistory) -> None:
-        summary = f"{history.title}: {history.final_state.board.total} of {history.submitted} points, {history.lost} lost"
+        summary = f"{history.title}: {history.final_state.board.total} of {history.submitted} points, {history.lost_points} lost"
         run.note(variant, len(history.moments) * STEP_US, summary)
 
     log_result("wrong", unguarded)
@@ -143,7 +143,12 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
         log_result("right", history)
     return PairOutcome(
         wrong=(
-            Figure("points lost", unguarded.lost, f"of {unguarded.submitted}", code="points-lost"),
+            Figure(
+                "points lost",
+                unguarded.lost_points,
+                f"of {unguarded.submitted}",
+                code="points-lost",
+            ),
             Figure(
                 "torn reads",
                 unguarded.final_state.torn,
@@ -154,7 +159,7 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
         right=(
             Figure(
                 "points lost",
-                max(history.lost for history in right),
+                max(history.lost_points for history in right),
                 f"of {unguarded.submitted}",
                 code="points-lost",
             ),
@@ -187,12 +192,12 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
         claims=(
             check(
                 "unsynchronized: updates are lost",
-                (unguarded.lost, ">", 0, "points"),
+                (unguarded.lost_points, ">", 0, "points"),
                 of=(unguarded.submitted, "points awarded"),
             ),
             check(
                 "actor, channels, transactions: no update is lost",
-                (sum(history.lost for history in right), "==", 0, "points"),
+                (sum(history.lost_points for history in right), "==", 0, "points"),
                 of=(sum(history.submitted for history in right), "points awarded"),
             ),
             check(

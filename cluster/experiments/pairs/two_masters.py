@@ -74,7 +74,7 @@ class SplitBrainResult(Struct):
     large: PartitionSideWriteCounts = field(default_factory=PartitionSideWriteCounts)
 
     @property
-    def lost(self) -> int:
+    def lost_writes(self) -> int:
         """Number of acknowledged writes that cannot be read at the end of the run."""
         return self.measures.lost_count + self.measures.unread
 
@@ -104,12 +104,12 @@ def run_split_brain_experiment(run: PairRun) -> PairOutcome:
             ),
             check(
                 "timeout failover: acknowledged writes are lost",
-                (timer.lost, ">", 0, "lost"),
+                (timer.lost_writes, ">", 0, "lost"),
                 of=(timer.measures.acknowledged, "acknowledged"),
             ),
             check(
                 "election: no acknowledged write is lost",
-                (majority.lost, "==", 0, "lost"),
+                (majority.lost_writes, "==", 0, "lost"),
                 of=(majority.measures.acknowledged, "acknowledged"),
             ),
             check(
@@ -134,7 +134,7 @@ def run_split_brain_experiment(run: PairRun) -> PairOutcome:
 def _split_brain_metrics(result: SplitBrainResult) -> tuple[Figure, ...]:
     small, large, measures = result.small, result.large, result.measures
     return (
-        Figure("acknowledged writes lost", result.lost, "writes", code="lost-writes"),
+        Figure("acknowledged writes lost", result.lost_writes, "writes", code="lost-writes"),
         Figure(
             "time with two masters",
             in_seconds(measures.dual_master_us),
@@ -180,7 +180,7 @@ class _SplitBrainRun:
         self._cluster = cluster = PairCluster(run, variant, NODES, config, self._masters.apply_fact)
         cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master")
         master = cluster.node("n1").policy.rule().master
-        cluster.note(f"all nodes follow master {master}")
+        cluster.log_step(f"all nodes follow master {master}")
         self._rng = Random(f"{run.seed}/split and clients")  # verbatim
         others = [name for name in founders if name != master]
         minority = (master, self._rng.choice(others))
@@ -197,12 +197,12 @@ class _SplitBrainRun:
         minority, majority = self._sides
         world.network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
         split_at = world.now
-        cluster.note(
+        cluster.log_step(
             f"{' '.join(minority)} are partitioned from {' '.join(majority)}; clients write on both sides"
         )
         cluster.run(SPLIT_US)
         leaders = [node.name for node in cluster.running() if node.policy.rule().leads]
-        cluster.note(f"active masters after {SPLIT_US / SECOND:g} s: {' '.join(leaders)}")
+        cluster.log_step(f"active masters after {SPLIT_US / SECOND:g} s: {' '.join(leaders)}")
         world.network.heal()
         healed_at = world.now
         cluster.run(AFTER_US)
@@ -210,8 +210,8 @@ class _SplitBrainRun:
         all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
         cluster.wait(all_ended, RESPONSE_TIMEOUT_US, "every write has a response")
         cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master again")
-        cluster.settle()
-        cluster.note("the partition has healed, and all nodes follow one master")
+        cluster.wait_until_stable()
+        cluster.log_step("the partition has healed, and all nodes follow one master")
         return split_at, healed_at
 
     def _write(self, side: int) -> None:
@@ -257,11 +257,11 @@ class _SplitBrainRun:
         final = {
             operation.key: response.values
             for operation, response in zip(
-                operations, cluster.load(requests, "keys read"), strict=True
+                operations, cluster.send_batch(requests, "keys read"), strict=True
             )
             if response.values is not None
         }
-        cluster.note(
+        cluster.log_step(
             f"the final read returns a result for {len(final):,} of {len(operations):,} keys"
         )
         result = SplitBrainResult(

@@ -146,7 +146,7 @@ class MaelstromAdapter:
         self._init_due = 0
 
     @property
-    def halted(self) -> str:
+    def halt_reason(self) -> str:
         """The reason why the node halted, or "" while it is running."""
         return self._host.halted if self._host else ""
 
@@ -166,9 +166,9 @@ class MaelstromAdapter:
             self._send_error(line.src, line.body.msg_id, error.code, str(error))
         return self._take_output_lines()
 
-    def due(self) -> int | None:
+    def next_deadline_us(self) -> int | None:
         """Return the time by which `tick` must be called, or None if there is no deadline."""
-        due = self._host.due() if self._host else None
+        due = self._host.next_deadline_us() if self._host else None
         if self._init is not None:
             return self._init_due if due is None else min(due, self._init_due)
         return due
@@ -207,7 +207,7 @@ class MaelstromAdapter:
         except MalformedMessageError as error:
             self._log_error(f"invalid packet from {message.src}: {error}")
             return
-        host.arrived(packet, message.src, len(message.body.packet), self._now)
+        host.on_packet(packet, message.src, len(message.body.packet), self._now)
 
     def _send(self, to: str, packet: Packet) -> None:
         self._out.append(encode(self._name, to, {"type": PEER, "packet": encode_packet(packet)}))

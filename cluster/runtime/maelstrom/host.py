@@ -161,7 +161,7 @@ class MaelstromHost:
     def boot(self, seeds: tuple[str, ...], pid: int, now: int) -> None:
         self._feed_input(Booted(tuple(map(address_of, seeds)), pid), now)
 
-    def arrived(self, packet: Packet, source: str, size: int, now: int) -> None:
+    def on_packet(self, packet: Packet, source: str, size: int, now: int) -> None:
         self._feed_input(Received(packet, address_of(source), size), now)
 
     def submit(self, request: Request, on_response: ResponseCallback, now: int) -> None:
@@ -173,7 +173,7 @@ class MaelstromHost:
         self._callbacks[request_id] = on_response
         self._feed_input(Requested(request_id, request), now)
 
-    def due(self) -> int | None:
+    def next_deadline_us(self) -> int | None:
         """Return the deadline of the next timer in microseconds, or None if no timer is set."""
         while self._heap and self._timers.get(self._heap[0][1]) != self._heap[0][0]:
             heappop(self._heap)
@@ -181,7 +181,7 @@ class MaelstromHost:
 
     def tick(self, now: int) -> None:
         """Fire every timer that is due by `now`."""
-        while (due := self.due()) is not None and due <= now and not self.halted:
+        while (due := self.next_deadline_us()) is not None and due <= now and not self.halted:
             _, timer = heappop(self._heap)
             del self._timers[timer]
             self._feed_input(TimerFired(timer, due), now)

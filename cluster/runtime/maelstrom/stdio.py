@@ -37,8 +37,8 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         log_error=log_error,
     )
     source, buffer = sys.stdin.fileno(), bytearray()
-    while not adapter.halted:
-        due = adapter.due()
+    while not adapter.halt_reason:
+        due = adapter.next_deadline_us()
         timeout = None if due is None else max(0, due - now()) / 1e6
         ready, _, _ = select.select([source], [], [], timeout)
         output: list[bytes] = []
@@ -61,7 +61,7 @@ def serve(workload: Workload, *, flush_ms: int, follow_topology: bool) -> int:
         output += adapter.tick(now())
         if output:
             _write(b"".join(output))
-    log_error(f"the node stopped: {adapter.halted}")
+    log_error(f"the node stopped: {adapter.halt_reason}")
     return 1
 
 

@@ -41,7 +41,7 @@ class SentByteCounters:
         kind = type(packet.body)
         self._bytes[kind] = self._bytes.get(kind, 0) + size
 
-    def frames(self, out: list[Packet | bytes], *, compound: bool) -> bytes:
+    def encode_and_count(self, out: list[Packet | bytes], *, compound: bool) -> bytes:
         """Encode a batch of packets as frames and count their bytes. Pre-encoded frames are not
         counted.
 

@@ -237,7 +237,7 @@ class FramedStream(asyncio.Protocol):
             return
         if self._seal is not None and not self._seal.can_send:
             return  # `data_received` flushes when the handshake completes.
-        data = self._sent.frames(self._out, compound=self.compound)
+        data = self._sent.encode_and_count(self._out, compound=self.compound)
         self._out.clear()
         if self._seal is not None:
             data = self._seal.encrypt(data)

@@ -118,7 +118,7 @@ class DiskHealth:
         return bool(self._disk_full_error) and not self._missing_file_error
 
     @property
-    def cause(self) -> str:
+    def last_error_cause(self) -> str:
         """The most recent storage error, without advice and without the name of an LMDB function."""
         if self._missing_file_error:
             return DIRECTORY_GONE

@@ -213,7 +213,7 @@ class Store:
 
     @property
     def error_cause(self) -> str:
-        return self._health.cause
+        return self._health.last_error_cause
 
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""

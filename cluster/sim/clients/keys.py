@@ -94,7 +94,7 @@ class KeyLog(OperationLog[KeyOperation]):
                 key=key,
                 invoked=at,
                 value=str(amount) if kind == "count" else value,
-                dependencies=self.seen(key, values, deleted=deleted),
+                dependencies=self.writes_that_produced(key, values, deleted=deleted),
                 repeatable=kind not in UPDATES,
                 amount=amount,
                 context=read.context,
@@ -163,7 +163,7 @@ class KeyClients(Clients[KeyOperation]):
         if op.ended and op.outcome == "maybe" and not op.unrejected_tries:
             op.outcome = "failed"
         if self.public_client is None:  # The public client's attempts are all the same write.
-            op.retried = op.changes and op.outcome == "ok" and op.unrejected_tries > 1
+            op.retried = op.is_mutation and op.outcome == "ok" and op.unrejected_tries > 1
 
     def _acknowledged(self, op: KeyOperation, values: tuple[str, ...]) -> None:
         if op.outcome != "ok":

@@ -237,7 +237,7 @@ class QuizClients(KeyClients):
 
         self._request_with_retries(requests[0], on_reply)
 
-    def count(self, room: str, keep: Keep, acknowledged: int) -> None:
+    def count_answers(self, room: str, keep: Keep, acknowledged: int) -> None:
         """Query the number of answers in a room, and report it in a `RoomCounted` event. The room
         must have been opened with `run_quiz_room`.
         """

@@ -138,7 +138,7 @@ class WatchedWorld:
 
     # --- time ------------------------------------------------------------------------------------
 
-    def play(self, command: Play) -> bool:
+    def advance(self, command: Play) -> bool:
         """Advance the simulation, and return whether it reached the requested time."""
         self._sample_every = max(1, command.sample_every)
         world, began = self.world, perf_counter_ns()
@@ -350,7 +350,7 @@ class WatchSession:
         assert self._world is not None, "the first command must be a Setup"
         return self._world
 
-    def answer(self, command: WatchOrder) -> WatchResponse:
+    def handle_command(self, command: WatchOrder) -> WatchResponse:
         match command:
             case Setup():
                 self.__init__(command)
@@ -391,11 +391,11 @@ class WatchSession:
     def _advance_simulation(self, command: Play) -> WatchResponse:
         while self._replay_queue and self._replay_queue[0][0] <= command.until:
             at, act = self._replay_queue[0]
-            if not self.simulation.play(Play(at, command.within_us, command.sample_every)):
+            if not self.simulation.advance(Play(at, command.within_us, command.sample_every)):
                 return self._build_response(behind=True)
             self._replay_queue.pop(0)
             self.simulation.act(act)
-        return self._build_response(behind=not self.simulation.play(command))
+        return self._build_response(behind=not self.simulation.advance(command))
 
     def _is_rewinding(self) -> bool:
         return bool(self._replay_queue) or self.simulation.world.now < self._rewind_target

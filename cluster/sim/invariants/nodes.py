@@ -49,11 +49,11 @@ class QueueLimitInvariant(Invariant):
         for depth in node.hints.counts_by_target():
             _check_range(host, f"hints for {depth.target}", depth.count, hints_max)
         members = len(node.members.claims)
-        room_timers = sum(len(process.timers) for process in node.rooms.running.values())
+        room_timers = sum(len(process.timers) for process in node.rooms.running_processes.values())
         timers_max = TIMERS_BASE + TIMERS_PER_MEMBER * members + room_timers
         _check_range(host, "timers", len(host.timers), timers_max)
         rooms = self.world.config.rooms
-        _check_range(host, "rooms", len(node.rooms.running), rooms.rooms_max)
+        _check_range(host, "rooms", len(node.rooms.running_processes), rooms.rooms_max)
         _check_range(host, "rumours", len(node.members.rumours), members)
         ring = node.placement.ring
         _check_range(host, "partition transfers", len(node.transfers.receiving), ring.partitions)
@@ -223,14 +223,14 @@ class IncidentInvariant(Invariant):
             self.incident_log, to_local_time([fact], ahead_us)[0]
         )
 
-    def open(self) -> list[Incident]:
+    def open_incidents(self) -> list[Incident]:
         return [i for i in self.incident_log.incidents if not i.ended]
 
     def describe_problem(self) -> str:
         """Return a description of the first failure from which the cluster has not yet recovered.
         Return "" if there is none.
         """
-        for incident in self.open():
+        for incident in self.open_incidents():
             waits = [f"{s.name} is waiting for {s.waiting_on}" for s in incident.stages if s.open]
             return (
                 f"the incident of {incident.subject} ({incident.fault or 'unknown cause'}) "

@@ -181,9 +181,9 @@ class TokenInvariant:
 def room_processes(world: World, room: str) -> list[tuple[NodeId, RoomProcess]]:
     """Return all processes of a room on running or paused nodes, each with its node's name."""
     return [
-        (name, host.node.rooms.running[room])
+        (name, host.node.rooms.running_processes[room])
         for name, host in world.hosts.items()
-        if host.node is not None and room in host.node.rooms.running
+        if host.node is not None and room in host.node.rooms.running_processes
     ]
 
 
@@ -242,7 +242,7 @@ class RoomPlacementInvariant:
             if host.node is None:
                 continue
             rooms = host.node.rooms
-            loads = [(name, process.load) for name, process in rooms.running.items()]
+            loads = [(name, process.load) for name, process in rooms.running_processes.items()]
             loads += [(name, len(claim.queue)) for name, claim in rooms.claims.open.items()]
             self.checked += len(loads)
             for name, load in loads:
@@ -257,7 +257,7 @@ class RoomPlacementInvariant:
     # --- final checks ---------------------------------------------------------------------------
 
     @property
-    def open(self) -> list[str]:
+    def open_room_names(self) -> list[str]:
         rooms = self._clients.rooms
         return [
             room
@@ -275,7 +275,7 @@ class RoomPlacementInvariant:
         """Return a description of the first room that is missing, duplicated or on the wrong node.
         Return "" if every room runs in the right place.
         """
-        open_rooms = set(self.open)
+        open_rooms = set(self.open_room_names)
         for room in self._clients.rooms:
             processes = room_processes(self._world, room)
             where = [
@@ -342,7 +342,7 @@ class RoomPlacementInvariant:
                 difference = min(set(rows) ^ set(rooms_by_node[first]))
                 return f"{first} and {name} disagree about {difference[0]}: {difference[1]}"
         listed = [room for room, _ in rooms_by_node[first]]
-        for room in self.open:
+        for room in self.open_room_names:
             if listed.count(room) != 1:
                 return f"all nodes list {room} {listed.count(room)} times"
         return ""
@@ -510,7 +510,7 @@ class RoomsUnderTest:
         if not self.any:
             return
         self.names.check_room_lists(nodes, self._bounds.answered_within_us)
-        for index, room in enumerate(self.names.open):
+        for index, room in enumerate(self.names.open_room_names):
             node = nodes[index % len(nodes)].name
             reply = self._request_scores(node, room)
             self.scores.verify(self.clients.rooms[room], reply, node)
@@ -530,7 +530,7 @@ class RoomsUnderTest:
             )
         return responses[0].reply
 
-    def checked(self) -> dict[str, int]:
+    def check_counts(self) -> dict[str, int]:
         """Return the number of checks per invariant, or an empty dictionary if there are no rooms."""
         if not self.any:
             return {}

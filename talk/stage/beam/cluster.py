@@ -142,7 +142,7 @@ class BeamCluster:
     def last(self) -> str:
         return self._reader.last
 
-    def begin(self) -> None:
+    def start_in_background(self) -> None:
         """Start the nodes in the background, unless they have already been started."""
         if self._starting is None:
             self._awaited = False
@@ -257,7 +257,7 @@ class BeamCluster:
 
     async def perform(self, words: tuple[str, ...]) -> str:
         """Wait for the nodes to start, and then run a command. Raise `BeamError` on failure."""
-        self.begin()
+        self.start_in_background()
         assert self._starting is not None
         self._awaited = True
         await asyncio.shield(self._starting)
@@ -317,7 +317,7 @@ class BeamCluster:
             await self.stop()
         elif self._modified:
             await self.perform(("begin",))
-        self.begin()
+        self.start_in_background()
         self._modified = False
 
     async def stop(self) -> None:

@@ -42,7 +42,7 @@ class BeamNodes:
     async def start(self) -> None:
         self._cleanup = cleanup = CleanupProcess()
         home = Path(mkdtemp(prefix="beam-"))
-        cleanup.directory(home)
+        cleanup.register_directory(home)
         self._process = await asyncio.create_subprocess_exec(
             *("mix", "run", "--no-start", "demo/stage.exs"),
             cwd=PROJECT,
@@ -72,7 +72,7 @@ class BeamNodes:
                 self._cleanup.register(int(rest))
             elif keyword == "gone":  # The system can now reuse this process ID.
                 self._pids.remove(int(rest))
-                self._cleanup.forget(int(rest))
+                self._cleanup.unregister(int(rest))
             elif line:
                 self._on_line(line)
         self._on_line(ENDED)

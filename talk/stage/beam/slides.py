@@ -71,7 +71,7 @@ class BeamSlideController:
             self._compared = False
             self._enqueue_task(self.cluster.reset_nodes)
         elif any(self._used[slide_index : slide_index + 1 + AHEAD]):
-            self.cluster.begin()
+            self.cluster.start_in_background()
 
     @property
     def footer_note(self) -> str:

@@ -29,13 +29,15 @@ def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = session.answer(Play(at, 10_000_000))
+            answer = session.handle_command(Play(at, 10_000_000))
             behind = answer.behind
             for fact in answer.facts:
                 log = update_incident_log(log, fact)
         if at >= then:
             verb, name = rng.choice(HURTING + MENDING), f"n{rng.randint(1, 3)}"
-            answer = session.answer(ManualFault(verb, "" if verb in ("undo", "heal") else name))
+            answer = session.handle_command(
+                ManualFault(verb, "" if verb in ("undo", "heal") else name)
+            )
             if verb in HURTING and answer.message:
                 hurt.add(NodeId(name))
             for fact in answer.facts:

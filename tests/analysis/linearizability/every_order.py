@@ -10,7 +10,7 @@ from cluster.analysis.history import ClientOperation
 def has_an_order(operations: tuple[ClientOperation, ...]) -> bool:
     """Return whether a valid order exists. The search is exponential, so keep histories small."""
     due = [d for d in operations if d.outcome == "ok"]
-    maybe = [d for d in operations if d.outcome == "maybe" and d.changes]
+    maybe = [d for d in operations if d.outcome == "maybe" and d.is_mutation]
     maybe += [d for d in due if d.retried]
     return any(
         explains(order, len(due))

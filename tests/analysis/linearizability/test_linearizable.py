@@ -314,7 +314,7 @@ def histories(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
             )
         )
         operations.append(
-            twice(made) if made.changes and ended and draw(st.integers(0, 9)) == 0 else made
+            twice(made) if made.is_mutation and ended and draw(st.integers(0, 9)) == 0 else made
         )
     return story(*operations)
 

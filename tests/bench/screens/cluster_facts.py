@@ -25,11 +25,11 @@ def simulate(
     after: list[Fact] = []
 
     def ask(order: WatchOrder) -> WatchResponse:
-        answer = session.answer(order)
+        answer = session.handle_command(order)
         (before if answer.now - began <= WARM_UP_US else after).extend(answer.facts)
         return answer
 
-    now = began = session.answer(Play(0, 0)).now
+    now = began = session.handle_command(Play(0, 0)).now
     down = False
     while len(after) < facts_min:
         in_round = (now - began - WARM_UP_US) % ROUND_US if now - began > WARM_UP_US else 0

@@ -57,7 +57,7 @@ def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> 
     assert found["silent"] == ["n3"]
     (flow,) = found["flows"]
     assert [stage["now"] is None for stage in flow["stages"]] == [False, False, True]
-    lines = PipelineWatch().text(found, 1_000_000)
+    lines = PipelineWatch().record_and_format(found, 1_000_000)
     assert lines[0].startswith("n3 ")
     assert "n3" in lines[1]
     assert (flow["stalled_at"], stalled_pipelines(found)) == (["n3"], ["quiz"])
@@ -94,11 +94,11 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
 
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
     spec, looks = quiz("--way", "unbounded"), PipelineWatch()
-    looks.text(
+    looks.record_and_format(
         merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),
         1_000_000,
     )
-    lines = looks.text(
+    lines = looks.record_and_format(
         merge_flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}),
         2_000_000,
     )
@@ -109,5 +109,5 @@ def test_two_polls_give_a_rate_and_the_queue_length() -> None:
 def test_a_stopped_pipeline_is_not_shown_as_running() -> None:
     answer = stage_reply(quiz(), "n1", 0)
     answer["flows"][0]["stopped"] = True
-    (line,) = PipelineWatch().text(merge_flows({"n1": answer}), 1)
-    assert [line] == PipelineWatch().text(merge_flows({}), 1)
+    (line,) = PipelineWatch().record_and_format(merge_flows({"n1": answer}), 1)
+    assert [line] == PipelineWatch().record_and_format(merge_flows({}), 1)

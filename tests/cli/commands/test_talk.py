@@ -119,7 +119,7 @@ def test_incomplete_recording_fails_the_check(
     def refuse(*_: object) -> None:
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr(Recorder, "note", refuse)
+    monkeypatch.setattr(Recorder, "add_mark", refuse)
     deck, rec = tmp_path / "deck.md", tmp_path / "x.rec"
     deck.write_text(TALK)
     assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1

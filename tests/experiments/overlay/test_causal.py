@@ -34,7 +34,7 @@ def history(
                     orders[name].receive(broadcast)
                     seen[name].add(broadcast.dot)
         dot = Dot(name, sum(broadcast.dot.author == name for broadcast in broadcasts) + 1)
-        broadcast = orders[name].write(dot, b"")
+        broadcast = orders[name].create_broadcast(dot, b"")
         assert broadcast is not None
         before[dot] = frozenset(seen[name])
         seen[name].add(dot)
@@ -77,10 +77,10 @@ def test_broadcast_lists_only_its_direct_dependencies(
 
 def test_reply_is_held_until_its_question_is_delivered() -> None:
     asker, answerer = (CausalDeliveryBuffer(name, CausalConfig()) for name in AUTHORS[:2])
-    question = asker.write(Dot(AUTHORS[0], 1), b"why?")
+    question = asker.create_broadcast(Dot(AUTHORS[0], 1), b"why?")
     assert question is not None
     answerer.receive(question)
-    answer = answerer.write(Dot(AUTHORS[1], 1), b"because")
+    answer = answerer.create_broadcast(Dot(AUTHORS[1], 1), b"because")
     assert answer is not None
     reader = CausalDeliveryBuffer(READER, CausalConfig())
     assert reader.receive(answer) == []
@@ -115,7 +115,7 @@ def test_numbers_of_authors_and_dependencies_are_bounded() -> None:
     writer = CausalDeliveryBuffer(AUTHORS[3], CausalConfig(after_max=1))
     for name in AUTHORS[:2]:
         writer.receive(BroadcastMessage(Dot(name, 1)))
-    assert writer.write(Dot(AUTHORS[3], 1), b"") is None
+    assert writer.create_broadcast(Dot(AUTHORS[3], 1), b"") is None
 
 
 def test_late_joiner_starts_from_the_given_version_vector() -> None:

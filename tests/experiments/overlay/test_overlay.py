@@ -108,7 +108,7 @@ def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> Non
             for _ in range(3):
                 wave(world, PeerId("p0000"))
             world.air = REORDERING if jitter else LinkDelays()
-            readings = CausalOrderExperiment(world, ordered=ordered).play()
+            readings = CausalOrderExperiment(world, ordered=ordered).run()
             assert readings.answers == 3 * readings.questions > 0
             assert readings.waiting_most <= CausalConfig().waiting_max
             assert (readings.unread, readings.refused) == (0, 0)

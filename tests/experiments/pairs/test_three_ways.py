@@ -52,7 +52,7 @@ def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> Non
 
 
 def test_unsynchronized_room_loses_updates_on_every_seed() -> None:
-    lost = [run_room(UnguardedRoom, seed).lost for seed in SEEDS]
+    lost = [run_room(UnguardedRoom, seed).lost_points for seed in SEEDS]
     assert min(lost) > 0
     assert len(set(lost)) > 10
 

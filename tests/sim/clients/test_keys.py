@@ -77,5 +77,5 @@ def test_full_log_evicts_the_earliest_completed_operation_and_is_incomplete() ->
 
 def test_logged_operation_converts_to_a_plain_client_operation() -> None:
     op = KeyLog().begin_operation(1, "count", "c1", 10, amount=3)
-    assert type(op.plain()) is ClientOperation
-    assert op.plain().value == "3"
+    assert type(op.as_base_operation()) is ClientOperation
+    assert op.as_base_operation().value == "3"

@@ -35,7 +35,7 @@ class User:
 
     def play_until(self, until: int, thin: int = 1) -> None:
         while True:
-            answer = self.session.answer(Play(until, 10 * SECOND, thin))
+            answer = self.session.handle_command(Play(until, 10 * SECOND, thin))
             self.facts += answer.facts
             self.results += answer.results
             if not answer.behind:
@@ -45,7 +45,9 @@ class User:
         self, kind: Literal["put", "get"], node: str, value: bytes = b"", wait_us: int = SECOND // 2
     ) -> RequestResult:
         self._number += 1
-        answer = self.session.answer(ManualRequest(self._number, kind, NodeId(node), b"cat", value))
+        answer = self.session.handle_command(
+            ManualRequest(self._number, kind, NodeId(node), b"cat", value)
+        )
         self.facts += answer.facts
         self.results += answer.results
         self.play_until(self.now + wait_us, thin=50)
@@ -60,10 +62,10 @@ def test_second_put_replaces_the_first_and_survives_a_rewind() -> None:
     response = user.request("get", "n2").response
     assert isinstance(response, ReadResponse)
     assert [sibling.value for sibling in response.versions.siblings] == [b"two"]
-    stored = user.session.answer(ReplicaQuery(b"cat", response.replicas)).stored
+    stored = user.session.handle_command(ReplicaQuery(b"cat", response.replicas)).stored
     assert list(stored.values()) == [response.versions] * len(response.replicas)
     end, digest = user.now, user.session.simulation.world.digest()
-    user.session.answer(Rewind(end))
+    user.session.handle_command(Rewind(end))
     user.play_until(end)
     assert user.session.simulation.world.digest() == digest
 
@@ -86,6 +88,6 @@ def test_put_through_an_unresponsive_node_ends_without_a_write(
     fault: Literal["kill", "pause"],
 ) -> None:
     user = User(3)
-    user.session.answer(ManualFault(fault, "n2"))
+    user.session.handle_command(ManualFault(fault, "n2"))
     result = user.request("put", "n2", b"meow", TIMEOUT_US + 1 if fault == "pause" else SECOND)
     assert (result.response, result.write_sent) == (None, False)

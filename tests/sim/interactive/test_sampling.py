@@ -43,7 +43,7 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     healthy = view
 
     killed = next(name for name in theatre.simulation.faults.expected if name not in watched)
-    assert not theatre.answer(ManualFault("kill", killed)).refused
+    assert not theatre.handle_command(ManualFault("kill", killed)).refused
     view = fold(view, play(theatre, START + 12 * SECOND))
     return healthy, view, killed
 

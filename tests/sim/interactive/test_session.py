@@ -39,7 +39,7 @@ def play(theatre: WatchSession, until: int, thin: int = 1) -> list[Fact]:
     """Run until the given time, and return all facts."""
     facts: list[Fact] = []
     while True:
-        answer = theatre.answer(Play(until, LONG_US, thin))
+        answer = theatre.handle_command(Play(until, LONG_US, thin))
         facts += answer.facts
         if not answer.behind:
             assert answer.now >= until
@@ -53,7 +53,7 @@ def digest(theatre: WatchSession) -> str:
 
 def do(theatre: WatchSession, verb: str, name: str = "") -> WatchResponse:
     """Send a command that must be accepted."""
-    answer = theatre.answer(ManualFault(verb, name))
+    answer = theatre.handle_command(ManualFault(verb, name))
     assert not answer.refused, answer.refused
     return answer
 
@@ -70,7 +70,7 @@ def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool])
         cut += play(theatre, min(START + 9 * SECOND, now + each))
     for event in steps:
         if theatre.simulation.world.now < START + 8 * SECOND:
-            cut += theatre.answer(StepOnce("event" if event else "fact", LONG_US)).facts
+            cut += theatre.handle_command(StepOnce("event" if event else "fact", LONG_US)).facts
     cut += play(theatre, START + 9 * SECOND)
     assert cut == whole
     assert digest(theatre) == digest(straight)
@@ -83,14 +83,14 @@ def test_rewind_reproduces_the_same_state(seed: int) -> None:
     theatre = WatchSession(Setup(seed, 5, "hell", 30 * SECOND))
     facts = play(theatre, START + 6 * SECOND)
     for verb, name in (("kill", "n2"), ("isolate", "n4"), ("add", "")):
-        answer = theatre.answer(ManualFault(verb, name))
+        answer = theatre.handle_command(ManualFault(verb, name))
         facts += answer.facts
         facts += play(theatre, theatre.simulation.world.now + rng.randrange(1, 2 * SECOND))
     then, past = theatre.simulation.world.now, digest(theatre)
     play(theatre, then + 4 * SECOND)
     assert digest(theatre) != past
 
-    first = theatre.answer(Rewind(then))
+    first = theatre.handle_command(Rewind(then))
     assert first.restarted
     assert first.facts + play(theatre, then) == facts
     assert digest(theatre) == past, f"seed {seed}"
@@ -104,7 +104,7 @@ def test_commands_after_a_rewind_replace_the_old_future() -> None:
     play(theatre, START + 12 * SECOND)
     killed = digest(theatre)
 
-    theatre.answer(Rewind(START + 7 * SECOND))
+    theatre.handle_command(Rewind(START + 7 * SECOND))
     play(theatre, START + 12 * SECOND)
     assert theatre.simulation.world.host("n3").running, "nobody has killed it in this past"
     assert digest(theatre) != killed
@@ -115,19 +115,19 @@ def test_faults_are_rejected_during_a_rewind() -> None:
     play(theatre, START + 5 * SECOND)
     do(theatre, "kill", "n2")
     play(theatre, START + 6 * SECOND)
-    theatre.answer(Rewind(START + 6 * SECOND))
-    assert theatre.answer(ManualFault("kill", "n3")).rejection == "rewinding"
+    theatre.handle_command(Rewind(START + 6 * SECOND))
+    assert theatre.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
 
 
 @pytest.mark.slow
 def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> None:
     theatre = WatchSession(Setup(5, 4))
     play(theatre, START + 6 * SECOND)
-    theatre.answer(Rewind(START + 5 * SECOND))
+    theatre.handle_command(Rewind(START + 5 * SECOND))
     play(theatre, START + 4 * SECOND)
     before = theatre.simulation.world.now
-    assert theatre.answer(ManualFault("add")).rejection == "rewinding"
-    assert theatre.answer(StepOnce("event", LONG_US)).rejection == "rewinding"
+    assert theatre.handle_command(ManualFault("add")).rejection == "rewinding"
+    assert theatre.handle_command(StepOnce("event", LONG_US)).rejection == "rewinding"
     assert theatre.simulation.world.now == before, "it is on its way, and nobody turns it"
     play(theatre, START + 5 * SECOND)
     do(theatre, "add")
@@ -140,7 +140,7 @@ def test_every_manual_fault_can_be_undone() -> None:
     play(theatre, START + 5 * SECOND)
     do(theatre, "kill", "n2")
     assert world.host("n2").node is None
-    assert theatre.answer(ManualFault("kill", "n2")).refused
+    assert theatre.handle_command(ManualFault("kill", "n2")).refused
     do(theatre, "start", "n2")
     assert world.host("n2").running
     do(theatre, "pause", "n3")
@@ -157,8 +157,8 @@ def test_every_manual_fault_can_be_undone() -> None:
     do(theatre, "undo")
     play(theatre, world.now + 20 * SECOND)
     assert world.host("n6").node is None
-    assert theatre.answer(ManualFault("undo")).rejection == "nothing-to-undo"
-    assert theatre.answer(ManualFault("kill", "n99")).refused
+    assert theatre.handle_command(ManualFault("undo")).rejection == "nothing-to-undo"
+    assert theatre.handle_command(ManualFault("kill", "n99")).refused
 
 
 @pytest.mark.slow
@@ -174,9 +174,9 @@ def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
     before = theatre.simulation.world.handled
-    answer = theatre.answer(StepOnce("event", LONG_US))
+    answer = theatre.handle_command(StepOnce("event", LONG_US))
     assert answer.events - before <= 1
-    answer = theatre.answer(StepOnce("fact", LONG_US))
+    answer = theatre.handle_command(StepOnce("fact", LONG_US))
     assert answer.facts
 
 
@@ -220,19 +220,19 @@ def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
 def test_links_can_be_cut_and_healed_manually() -> None:
     theatre = WatchSession(Setup(4, 5))
     play(theatre, START + 6 * SECOND)
-    assert theatre.answer(ManualFault("cut", "n1,n2")).rejection == ""
-    assert theatre.answer(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
+    assert theatre.handle_command(ManualFault("cut", "n1,n2")).rejection == ""
+    assert theatre.handle_command(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
     assert (
-        theatre.answer(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
+        theatre.handle_command(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
         == "one-sided-partition"
     )
-    assert theatre.answer(ManualFault("partition", "n1,n2")).message
+    assert theatre.handle_command(ManualFault("partition", "n1,n2")).message
     network = theatre.simulation.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
-    assert theatre.answer(ManualFault("heal")).rejection == ""
+    assert theatre.handle_command(ManualFault("heal")).rejection == ""
     assert not network.is_cut(NodeId("n1"), NodeId("n2"))
-    assert theatre.answer(ManualFault("heal")).rejection == "nothing-to-undo"
+    assert theatre.handle_command(ManualFault("heal")).rejection == "nothing-to-undo"
 
 
 def test_interactive_simulation_supports_other_architectures() -> None:
@@ -240,7 +240,7 @@ def test_interactive_simulation_supports_other_architectures() -> None:
     facts = play(theatre, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
     assert theatre.simulation.players.acknowledged > 20
-    assert theatre.answer(ManualFault("leave", "n3")).rejection == ""
+    assert theatre.handle_command(ManualFault("leave", "n3")).rejection == ""
 
 
 def test_zero_rate_generates_no_load() -> None:
@@ -271,6 +271,6 @@ def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     assert lost("n1", "n2") == pytest.approx(0.5, abs=0.04)
     do(theatre, "undo")
     assert lost("n1", "n4") == 0
-    assert theatre.answer(ManualFault("lose", "0")).rejection == "nothing-to-undo"
-    assert theatre.answer(ManualFault("lose", "91")).rejection == "out-of-range"
-    assert theatre.answer(ManualFault("lose", "half")).rejection == "not-a-number"
+    assert theatre.handle_command(ManualFault("lose", "0")).rejection == "nothing-to-undo"
+    assert theatre.handle_command(ManualFault("lose", "91")).rejection == "out-of-range"
+    assert theatre.handle_command(ManualFault("lose", "half")).rejection == "not-a-number"

@@ -49,7 +49,8 @@ def test_all_three_implementations_end_with_the_right_score() -> None:
     assert text.count(f"{QUIZ.unguarded.submitted} of {QUIZ.unguarded.submitted}") == 3
     assert all(f"{way.title} ✓" in text for way in QUIZ.variants)
     assert (
-        f"✕ unsynchronized: {QUIZ.unguarded.lost} of {QUIZ.unguarded.submitted} points lost" in text
+        f"✕ unsynchronized: {QUIZ.unguarded.lost_points} of {QUIZ.unguarded.submitted} points lost"
+        in text
     )
 
 

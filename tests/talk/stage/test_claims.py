@@ -152,17 +152,17 @@ def test_claim_without_evidence_is_unknown() -> None:
     )
     for second in range(1, 5):
         quiet.observe([], VIEW, BEGAN + second * SECOND, 1.0)
-    quiet.close(VIEW, BEGAN + 9 * SECOND)
+    quiet.evaluate_end_claims(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in quiet.judgements] == ["unknown"] * 3
 
 
 def test_undecided_end_claim_is_evaluated_when_evidence_arrives() -> None:
     late = slide_claims(DeckClaim("one crash", Predicate("crashes", (), "=", 1.0), "at", "end"))
-    late.close(VIEW, BEGAN + SECOND)
+    late.evaluate_end_claims(VIEW, BEGAN + SECOND)
     assert late.judgements[0].state == "unknown"
     assert late.has_undecided_end_claims
     late.observe([fact(1, BEGAN + SECOND)], VIEW, BEGAN + 2 * SECOND, 1.0)
-    late.close(VIEW, BEGAN + 2 * SECOND)
+    late.evaluate_end_claims(VIEW, BEGAN + 2 * SECOND)
     assert late.judgements[0].state == "held"
     assert not late.has_undecided_end_claims
 
@@ -176,7 +176,7 @@ def test_end_claim_has_a_grace_period() -> None:
             facts = [fact(2, BEGAN + second * SECOND)] if second == crash_after else []
             late.observe(facts, VIEW, BEGAN + second * SECOND, 1.0)
             if late.has_undecided_end_claims:
-                late.close(VIEW, BEGAN + second * SECOND, left=False)
+                late.evaluate_end_claims(VIEW, BEGAN + second * SECOND, left=False)
             states.append(late.judgements[0].state)
         return states
 
@@ -209,7 +209,7 @@ def test_claims_of_a_cue_that_never_ran_are_unknown() -> None:
         claim(">=", 1, "within", SECOND, alias="die"), claim("=", 0, "at", alias="die")
     )
     never.observe([fact(1, BEGAN)], VIEW, BEGAN + 9 * SECOND, 1.0)
-    never.close(VIEW, BEGAN + 9 * SECOND)
+    never.evaluate_end_claims(VIEW, BEGAN + 9 * SECOND)
     assert [j.state for j in never.judgements] == ["unknown", "unknown"]
 
 
@@ -221,7 +221,7 @@ def answered(of_a_hundred: int, stretch: float) -> ClaimResult:
     )
     kept.observe([fact(1, BEGAN, load)], VIEW, BEGAN, stretch)
     kept.observe([], VIEW, BEGAN + SECOND, 1.0)
-    kept.close(VIEW, BEGAN + 2 * SECOND)
+    kept.evaluate_end_claims(VIEW, BEGAN + 2 * SECOND)
     return kept.judgements[0]
 
 
@@ -280,7 +280,7 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
     assert slide.pending_experiments == []
     slide.observe([], VIEW, BEGAN + SECOND, 1.0)
-    slide.close(VIEW, BEGAN + SECOND)
+    slide.evaluate_end_claims(VIEW, BEGAN + SECOND)
     assert [j.state for j in slide.judgements] == ["held", "broken", "unknown"]
 
 

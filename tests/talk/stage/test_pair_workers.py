@@ -31,8 +31,8 @@ async def test_preloaded_pair_is_returned_once_and_then_run_again() -> None:
     players = PairWorkers(1)
     players.preload_results([record])
     steps: list[str] = []
-    assert await players.play("three-ways", steps.append) is record
+    assert await players.run_experiment("three-ways", steps.append) is record
     assert steps == []
-    assert await players.play("three-ways", steps.append) == record
+    assert await players.run_experiment("three-ways", steps.append) == record
     assert steps != []
     await players.stop()

@@ -54,7 +54,7 @@ def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
             if tenth in ACTS:
                 watched.act(ACTS[tenth])
             until = world.now + SLICE_US
-            while not watched.play(Play(until, 10 * SECOND)):
+            while not watched.advance(Play(until, 10 * SECOND)):
                 recorder.observe(watched.take_facts(), world.now)
             recorder.observe(watched.take_facts(), world.now)
     return path

@@ -104,7 +104,7 @@ def flow(args: argparse.Namespace) -> int:
             warn(str(pipelines))
         else:
             show(
-                to_json(pipelines) if args.json else history.text(pipelines, now()),
+                to_json(pipelines) if args.json else history.record_and_format(pipelines, now()),
                 streaming=args.watch,
             )
             if not args.watch:

@@ -291,7 +291,7 @@ def check_seeds(
             f"{seeds}, faults {first.faults}, {nodes}, {span}, {each}, {count} processes"
         )
         with Sweep(count, twice=check_determinism) as workers:
-            for order, answer, difference in workers.play(specs):
+            for order, answer, difference in workers.run_all(specs):
                 done += 1
                 messages += answer.result.messages
                 virtual += answer.result.virtual_us

@@ -157,7 +157,9 @@ class _RecordedSimulation:
         try:
             while self.now < until:
                 self._record_response(
-                    self._session.answer(Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US))
+                    self._session.handle_command(
+                        Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US)
+                    )
                 )
                 done, total = self.now - self._begin, self._end - self._begin
                 self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")
@@ -165,7 +167,7 @@ class _RecordedSimulation:
             self._bar.clear()
 
     def inject(self, planned: PlannedFault, fault: ManualFault) -> None:
-        response = self._session.answer(fault)
+        response = self._session.handle_command(fault)
         self._record_response(response)
         if response.refused:
             warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")

@@ -114,7 +114,7 @@ class PipelineWatch:
         self._left: dict[tuple[str, str], int] = {}
         self._at = 0
 
-    def text(self, report: dict[str, Any], now: int) -> list[str]:
+    def record_and_format(self, report: dict[str, Any], now: int) -> list[str]:
         """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
         elapsed_us, self._at = (now - self._at if self._at else 0), now
         running = [flow for flow in report["flows"] if not flow["stopped"]]

@@ -49,7 +49,7 @@ def trace_lines(result: Result) -> list[str]:
     broken = result.broken
     assert broken is not None
     lines = [f"  {line}" for line in result.options.format_lines()]
-    lines += [f"  {episode.line()}" for episode in result.episodes] or [
+    lines += [f"  {episode.format_line()}" for episode in result.episodes] or [
         "  the failure occurs without any fault episode"
     ]
     facts = [line for fact in broken.facts if (line := _fact_line(fact))]
@@ -89,7 +89,7 @@ def trial_document(
         "seed": result.options.seed,
         "fine": broken is None and difference is None,
         "options": result.options.format_lines(),
-        "episodes": [episode.line().strip() for episode in result.episodes],
+        "episodes": [episode.format_line().strip() for episode in result.episodes],
         "virtual_s": result.virtual_us / SECOND,
         "seconds": round(elapsed_s, 3),
         "messages": result.messages,
@@ -108,7 +108,7 @@ def trial_document(
         if broken is None
         else {
             "command": reproduction_command(prog, minimal_failure[0]),
-            "episodes": [episode.line().strip() for episode in minimal_failure[1].episodes],
+            "episodes": [episode.format_line().strip() for episode in minimal_failure[1].episodes],
             "broken": _violation_document(minimal_failure[1].broken),
         },
     }

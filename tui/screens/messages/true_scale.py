@@ -193,7 +193,7 @@ def paint_lanes(
 def _paint_row_times(frame: Frame, axis: StepAxis) -> None:
     """Label each row with the time since the start of the trace."""
     for at in axis.times:
-        text = "0" if at == axis.began else f"+{latency(at - axis.began)}"
+        text = "0" if at == axis.start_us else f"+{latency(at - axis.start_us)}"
         frame.right(TIMES - 2, axis.column(at), text, "muted")
 
 
@@ -204,7 +204,7 @@ def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> N
     y = min(layout.rows.values()) - 1
     free = 0
     for place, piece in enumerate(axis.pieces):
-        text = "0" if not place else f"+{latency(piece.since - axis.began)}"
+        text = "0" if not place else f"+{latency(piece.since - axis.start_us)}"
         if piece.left >= free:
             free = frame.text(piece.left, y, text, "muted") + 1
         if place < len(axis.cuts):
@@ -214,7 +214,7 @@ def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> N
             if cut.left + 1 >= free:
                 free = frame.text(cut.left + 1, y, label[: cut.right - cut.left], "faint") + 1
     last = axis.pieces[-1]
-    text = f"+{latency(last.until - axis.began)}"
+    text = f"+{latency(last.until - axis.start_us)}"
     if last.until > last.since and last.right - len(text) > free:
         frame.right(last.right, y, text, "muted")
 
@@ -249,7 +249,7 @@ def _paint_lane(
     if state is not None and not state.healthy:
         frame.text(6, y, state.glyph(scene.glyphs), state.role, bold=True)
     line = f"{glyphs.cut} " if away else glyphs.line
-    left = layout.axis.column(layout.axis.began) - 1
+    left = layout.axis.column(layout.axis.start_us) - 1
     width = frame.width - 1 - left
     frame.text(left, y, (line * width)[: max(0, width)], "rule")
     frame.hit(0, y, 7, 1, name)

@@ -248,7 +248,7 @@ def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage
         period = incident.subject, stage.began, stage.ended
         declared = _DECLARED.get(view.events, period, death_log_times) | declared
     if not all(name in declared for name in others):
-        opinions = view.casebook.lives.observers(incident.subject)
+        opinions = view.casebook.lives.opinions_about(incident.subject)
         if not all(n in opinions and DEAD <= opinions[n].state <= REMOVED for n in others):
             return stage
         if any(opinions[name].state is not DEAD for name in others):

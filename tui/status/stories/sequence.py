@@ -187,7 +187,7 @@ class _OperationRowBuilder:
             fact = step.fact
             match fact.payload:
                 case OperationStarted() as request if fact.id == self._story.root:
-                    yield self._request(fact, request)
+                    yield self._request_row(fact, request)
                 case MessageSent():
                     yield self._node_message_row(fact, self._arrows[fact.id], decided=decided)
                 case OperationFinished() as result:
@@ -202,7 +202,7 @@ class _OperationRowBuilder:
                 case _:
                     yield from self._note_rows(fact)
 
-    def _request(self, fact: Fact, request: OperationStarted) -> SequenceRow:
+    def _request_row(self, fact: Fact, request: OperationStarted) -> SequenceRow:
         labels = operation_label_variants(request.kind, request.key)
         placement: tuple[str, ...] = ()
         if self._architecture == "masterless" and request.owners:

@@ -26,13 +26,12 @@ from tui.status.stories.story import (
     SETTLED_US,
     Story,
     StoryTopic,
-    accused,
     build_story,
     operation_kind,
     reported_member_states,
     story_roots,
 )
-from tui.status.stories.trace_index import TraceIndex
+from tui.status.stories.trace_index import TraceIndex, suspected_member
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
@@ -214,7 +213,7 @@ def _detection_and_hint_traces(
         and not any(detection.began < m.at and m.kind in ("fault", "heal") for m in view.marks)
     ):
         # Every node is accused in a split. The first story stays, so that it can be read.
-        roots = [root for root in roots if accused(root.payload) == detection.about]
+        roots = [root for root in roots if suspected_member(root.payload) == detection.about]
     for root in roots[:1]:
         story = build_story(index, root, now)
         if (

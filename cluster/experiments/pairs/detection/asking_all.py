@@ -135,7 +135,7 @@ def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairClust
         targets = f"all {nodes - 1} other nodes"
         _start_all_to_all_pings(cluster)
     cluster.run(CALM_US)
-    cluster.note(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
+    cluster.log_step(f"each node pings {targets} every {PERIOD_US / SECOND:g} s")
 
     def count_packet(_host: Host, packet: Packet) -> None:
         load.messages += 1
@@ -144,7 +144,7 @@ def _measure_load(run: PairRun, variant: Variant, nodes: int) -> tuple[PairClust
     cluster.world.packet_watchers.append(count_packet)
     cluster.run(COUNTED_US)
     cluster.world.packet_watchers.remove(count_packet)
-    cluster.note(f"each node receives {load.rate_per_node:.1f} messages/s")
+    cluster.log_step(f"each node receives {load.rate_per_node:.1f} messages/s")
     return cluster, load
 
 
@@ -171,14 +171,16 @@ def _count_power_cut_detectors(cluster: PairCluster) -> int:
     beliefs = SuspicionRecorder(cluster.world)
     lost = NodeId(cluster.expected[-1])
     cluster.kill(lost, silent=True)
-    cluster.note(f"the host of {lost} loses power")
+    cluster.log_step(f"the host of {lost} loses power")
     others = len(cluster.expected)
     elapsed_us = cluster.wait(
         lambda: len(beliefs.marked_dead_times(lost)) >= others,
         FOUND_WITHIN_US,
         "all nodes detect the failure",
     )
-    cluster.note(f"all {others} other nodes detect the failure within {elapsed_us / SECOND:.1f} s")
+    cluster.log_step(
+        f"all {others} other nodes detect the failure within {elapsed_us / SECOND:.1f} s"
+    )
     return len(beliefs.marked_dead_times(lost))
 
 

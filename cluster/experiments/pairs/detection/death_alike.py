@@ -175,7 +175,7 @@ def _measure_detection_times(
         fault_at = cluster.world.now
         cluster.expected.remove(SILENT)
         _inject_failure(kind, cluster)
-        cluster.note(text)
+        cluster.log_step(text)
         cluster.wait(
             lambda b=beliefs: len(b.marked_dead_times(SILENT)) >= NODES - 1,
             KNOWN_WITHIN_US,
@@ -183,7 +183,7 @@ def _measure_detection_times(
         )
         detected_at = beliefs.marked_dead_times(SILENT)
         time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
-        cluster.note(
+        cluster.log_step(
             f"the first node marks {SILENT} as dead after {in_seconds(time.first_us):g} s, "
             f"the last after {in_seconds(time.last_us):g} s"
         )

@@ -137,7 +137,7 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
         host.name: {key for _, key in host.disk.record_keys()} for host in world.hosts.values()
     }
     copies, moved = sum(map(len, disks.values())), 0
-    cluster.note(f"{KEYS:,} keys are stored as {copies:,} replicas")
+    cluster.log_step(f"{KEYS:,} keys are stored as {copies:,} replicas")
 
     def on_disk_write(host: Host, persist: Persist) -> None:
         nonlocal moved
@@ -151,20 +151,20 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     before = cluster.node(STOPPED).members.own_claim.incarnation
     stopped_at = world.now
     world.pause(STOPPED)
-    cluster.note(f"{STOPPED} is paused")
+    cluster.log_step(f"{STOPPED} is paused")
     cluster.run(PAUSE_US)
     if dead := beliefs.marked_dead_times(STOPPED):
-        cluster.note(f"{len(dead)} of {NODES - 1} nodes have declared {STOPPED} dead")
+        cluster.log_step(f"{len(dead)} of {NODES - 1} nodes have declared {STOPPED} dead")
     else:
         suspects = beliefs.count_suspecting_nodes(STOPPED)
-        cluster.note(
+        cluster.log_step(
             f"{suspects} of {NODES - 1} nodes suspect {STOPPED}; no node has declared it dead"
         )
     world.resume(STOPPED)
-    cluster.note(f"{STOPPED} resumes after {PAUSE_US / SECOND:g} s")
+    cluster.log_step(f"{STOPPED} resumes after {PAUSE_US / SECOND:g} s")
     cluster.run(AFTER_US)
-    cluster.settle()
-    cluster.note(f"all nodes see {STOPPED} as alive; {moved} replicas have moved")
+    cluster.wait_until_stable()
+    cluster.log_step(f"all nodes see {STOPPED} as alive; {moved} replicas have moved")
     dead = beliefs.marked_dead_times(STOPPED)
     return PauseResult(
         suspected_by=beliefs.count_suspecting_nodes(STOPPED),

@@ -165,12 +165,12 @@ def _measure_broken_link(cluster: PairCluster) -> BrokenLinkResult:
     probe_description = f"{helpers} indirect probes" if helpers else "direct probes only"
     suspicion_s = membership.suspicion_min_us / SECOND
     grace = f"{suspicion_s:g} s to refute" if suspicion_s else "no suspicion period"
-    cluster.note(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
+    cluster.log_step(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
     cluster.run(LASTING_US)
     result.suspicions = beliefs.accused
     result.dead_at = sum(len(beliefs.marked_dead_times(end)) for end in ENDS)
     result.refuted = _sum_incarnations(cluster) - before
-    cluster.note(
+    cluster.log_step(
         f"after {LASTING_US / SECOND:g} s: {result.suspicions} suspicions, "
         f"{result.refuted} refutations, {result.dead_at} false positives"
     )

@@ -155,22 +155,24 @@ class _BackupRestoreExperiment:
         self._changed = [next(owned_keys) for _ in range(CHANGED)]
         others = [b"k%016x" % rng.getrandbits(64) for _ in range(REPAIR_KEYS - CHANGED)]
         self._write([*self._changed, *others], b"old")
-        cluster.note(f"{REPAIR_KEYS:,} keys are written")
+        cluster.log_step(f"{REPAIR_KEYS:,} keys are written")
         backup = {key: self._stored_record(key) for key in self._changed}
         self._write(self._changed, b"new")
-        cluster.note(f"{CHANGED} keys that {replica} owns are overwritten")
+        cluster.log_step(f"{CHANGED} keys that {replica} owns are overwritten")
 
         world.kill(replica)
         for key, record in backup.items():
             put = PutRecord(partition_of(key, world.config.ring.partitions), key, record)
             world.host(replica).disk.durable.apply((put,))
-        cluster.note(f"{replica} stops, and these {CHANGED} keys are restored from an old backup")
+        cluster.log_step(
+            f"{replica} stops, and these {CHANGED} keys are restored from an old backup"
+        )
         world.start(replica, ())
         world.packet_watchers.append(self._receive)
         restarted_at = world.now
-        cluster.settle()
+        cluster.wait_until_stable()
         pending_hints = sum(node.hints.count_for_target(replica) for node in cluster.running())
-        cluster.note(
+        cluster.log_step(
             f"{replica} restarts: {self._count_stale_keys()} of {CHANGED} keys are stale, {pending_hints} hints are pending"
         )
         if world.until(
@@ -185,7 +187,9 @@ class _BackupRestoreExperiment:
         that the new value replaces the old one instead of becoming a sibling.
         """
         cluster, nodes = self._cluster, self._cluster.expected
-        reads = cluster.load((nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys))
+        reads = cluster.send_batch(
+            (nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys)
+        )
         contexts = [
             answer.response.versions.context if isinstance(answer.response, ReadResponse) else {}
             for answer in reads
@@ -237,7 +241,7 @@ class _BackupRestoreExperiment:
             for partition, key in cluster.world.host(self._replica).disk.record_keys()
         )
         result.largest_leaf = max(leaf_sizes.values())
-        cluster.note(
+        cluster.log_step(
             f"after {REPAIR_WINDOW_US // SECOND} s, {result.stale} of {CHANGED} keys are stale and "
             f"{result.roots_differ} of {result.roots} Merkle roots differ"
         )

@@ -149,26 +149,26 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
     description = (
         f"all {primary_quorum} replicas required" if primary_quorum else "sloppy quorum, W=2"
     )
-    cluster.note(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
+    cluster.log_step(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
     names = list(cluster.expected)
     puts = (
         (names[i % len(names)], PutRequest(key, b"v" + key, pw=primary_quorum))
         for i, key in enumerate(keys)
     )
-    answers = cluster.load(puts, at_once=KEYS)
+    answers = cluster.send_batch(puts, at_once=KEYS)
     acknowledged = sum(answer.written for answer in answers)
-    cluster.note(f"{acknowledged} of {KEYS} writes are acknowledged")
+    cluster.log_step(f"{acknowledged} of {KEYS} writes are acknowledged")
     world.run(max(world.now, killed_at + DOWN_US))
     hints = count_pending_hints()
     cluster.start(owner)
-    cluster.note(f"{owner} restarts with {hints} hints pending")
+    cluster.log_step(f"{owner} restarts with {hints} hints pending")
     began = world.now
     world.until(lambda: count_pending_hints() == 0, HANDOFF_TIMEOUT_US)
     handoff_us, remaining = world.now - began, count_pending_hints()
-    cluster.settle()
+    cluster.wait_until_stable()
     cluster.run(SECOND)
     stored = sum(_stores_value(cluster, owner, key) for key in keys)
-    cluster.note(f"{remaining} hints remain; {owner} stores {stored} of the {KEYS} keys")
+    cluster.log_step(f"{remaining} hints remain; {owner} stores {stored} of the {KEYS} keys")
     return OwnerDownResult(
         acknowledged=acknowledged,
         slowest_us=max(answer.took_us for answer in answers),
@@ -181,7 +181,7 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
 
 
 def _stores_value(cluster: PairCluster, owner: NodeId, key: bytes) -> bool:
-    versions = cluster.copies(key)[owner]
+    versions = cluster.stored_versions(key)[owner]
     siblings = versions.siblings if versions is not None else ()
     # A delayed write may have been assigned two dots, which gives two siblings with one value.
     return {sibling.value for sibling in siblings} == {b"v" + key}

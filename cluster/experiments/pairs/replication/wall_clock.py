@@ -159,7 +159,7 @@ def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> 
     if ahead_us:
         _set_clock_ahead(cluster, ahead_us)
     by_clock = variant == "wrong"
-    cluster.note(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
+    cluster.log_step(f"{NODES} clients concurrently add {ADDITIONS_PER_CLIENT} elements each")
     key = _key_on_skewed_node(cluster)
     clients = [_SetAddingClient(cluster, node, key, reads=by_clock) for node in cluster.expected]
     for client in clients:
@@ -168,16 +168,16 @@ def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> 
     elapsed_us = cluster.wait(done, DONE_WITHIN_US, "every client has added its elements")
     acknowledged = [element for client in clients for element in client.acknowledged]
     description = "last write wins" if by_clock else "add-wins set"
-    cluster.note(
+    cluster.log_step(
         f"{len(acknowledged)} additions are acknowledged in {elapsed_us / SECOND:.2f} s ({description})"
     )
     cluster.run(QUIET_US)
-    answers = cluster.load((node, GetRequest(key)) for node in cluster.expected)
+    answers = cluster.send_batch((node, GetRequest(key)) for node in cluster.expected)
     final_sets = [set(_parse_set_elements(answer.response)) for answer in answers]
     survivors = [
         element for element in acknowledged if all(element in elements for elements in final_sets)
     ]
-    cluster.note(f"{len(survivors)} of the additions are readable through every node")
+    cluster.log_step(f"{len(survivors)} of the additions are readable through every node")
     return AdditionsResult(
         acknowledged=len(acknowledged),
         survived=len(survivors),
@@ -190,8 +190,8 @@ def _set_clock_ahead(cluster: PairCluster, ahead_us: int) -> None:
     cluster.world.kill(FAST)
     cluster.world.skew_clock(FAST, ahead_us, 0)
     cluster.world.start(FAST, ("n1",))
-    cluster.settle()
-    cluster.note(f"{FAST} restarts with its clock {ahead_us / SECOND:g} s ahead")
+    cluster.wait_until_stable()
+    cluster.log_step(f"{FAST} restarts with its clock {ahead_us / SECOND:g} s ahead")
 
 
 def _key_on_skewed_node(cluster: PairCluster) -> bytes:

@@ -114,11 +114,11 @@ def _measure_disk_loss(
 
     world.network.partition((NodeId(isolated),), tuple(map(NodeId, others)))
     cut_at = world.now
-    cluster.note(f"{isolated} is partitioned from all other nodes")
+    cluster.log_step(f"{isolated} is partitioned from all other nodes")
     puts = ((isolated, PutRequest(key, value, w=write_quorum)) for key, value in values.items())
-    first_attempts = dict(zip(values, cluster.load(puts, at_once=key_count), strict=True))
+    first_attempts = dict(zip(values, cluster.send_batch(puts, at_once=key_count), strict=True))
     written = {key: answer.took_us for key, answer in first_attempts.items() if answer.written}
-    cluster.note(
+    cluster.log_step(
         f"{isolated} receives {key_count} writes with W={write_quorum} and acknowledges {len(written)}"
     )
     retry_keys = [key for key in values if key not in written]
@@ -128,30 +128,32 @@ def _measure_disk_loss(
             (PutRequest(key, values[key], w=write_quorum) for key in retry_keys),
             strict=False,
         )
-        for key, answer in zip(retry_keys, cluster.load(puts, at_once=key_count), strict=True):
+        for key, answer in zip(
+            retry_keys, cluster.send_batch(puts, at_once=key_count), strict=True
+        ):
             if answer.written:
                 written[key] = first_attempts[key].took_us + answer.took_us
-        cluster.note(
+        cluster.log_step(
             f"the client retries {len(retry_keys)} writes on other nodes: {len(written)} acknowledged"
         )
 
     world.run(max(world.now, cut_at + KILL_AFTER_US))
     world.kill(isolated)
     world.wipe_disk(isolated)
-    cluster.note(f"{isolated} is killed and its disk is wiped")
+    cluster.log_step(f"{isolated} is killed and its disk is wiped")
     world.network.heal()
     world.start(isolated, (others[0],))
-    cluster.settle()
-    cluster.note(f"{isolated} rejoins with an empty disk")
+    cluster.wait_until_stable()
+    cluster.log_step(f"{isolated} rejoins with an empty disk")
 
     readable: set[bytes] = set()
     for name in cluster.expected:
-        answers = cluster.load((name, GetRequest(key)) for key in written)
+        answers = cluster.send_batch((name, GetRequest(key)) for key in written)
         for key, answer in zip(written, answers, strict=True):
             if values[key].decode() in (answer.values or ()):
                 readable.add(key)
     lost = [key for key in written if key not in readable]
-    cluster.note(f"{len(lost)} acknowledged keys cannot be read through any node")
+    cluster.log_step(f"{len(lost)} acknowledged keys cannot be read through any node")
     return DiskLossResult(
         acknowledged=len(written),
         unknown=len(retry_keys),

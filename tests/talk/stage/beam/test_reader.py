@@ -135,7 +135,7 @@ def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
     assert stay() == "starting Erlang"
     claims.observe_erlang_facts([], told.view, told.now)
     assert stay() == "not yet known"
-    claims.close(told.view, told.now)
+    claims.evaluate_end_claims(told.view, told.now)
     assert stay() == "12 of 12 rooms"
 
 
@@ -161,7 +161,7 @@ async def test_recorded_run_is_used_and_labelled_without_elixir(
     with pytest.raises(BeamError, match="“crash room-9”"):
         await cluster.perform(("crash", "room-9"))
     absent = BeamCluster(recording_path=tmp_path / "none.txt")
-    absent.begin()
+    absent.start_in_background()
     await asyncio.sleep(0)
     assert absent.result.state == "absent"
     await absent.stop()

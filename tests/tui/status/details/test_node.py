@@ -241,10 +241,10 @@ def test_simulated_node_omits_host_metrics() -> None:
 
     theatre = WatchSession(Setup(5, 3))
     view = ClusterView()
-    answer = theatre.answer(Play(BEGAN + 6 * SECOND, 10 * SECOND))
+    answer = theatre.handle_command(Play(BEGAN + 6 * SECOND, 10 * SECOND))
     while answer.behind:
         view = fold(view, answer.facts)
-        answer = theatre.answer(Play(BEGAN + 6 * SECOND, 10 * SECOND))
+        answer = theatre.handle_command(Play(BEGAN + 6 * SECOND, 10 * SECOND))
     view = fold(view, answer.facts)
     drawn = text(paint(Scene(view=view, now=answer.now, selected=NodeId("n2")), 120, 36))
     assert "messages/s" in drawn, "what it does is told"

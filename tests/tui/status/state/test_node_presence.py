@@ -44,10 +44,10 @@ def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterVie
     for at in range(CUT, HEALED + 3 * SECOND, STEP):
         behind = True
         while behind:
-            told = session.answer(Play(at, 10_000_000, 1))
+            told = session.handle_command(Play(at, 10_000_000, 1))
             view, behind = fold(view, told.facts), told.behind
         if at in orders:
-            told = session.answer(orders[at])
+            told = session.handle_command(orders[at])
             assert not told.refused
             view = fold(view, told.facts)
         yield view

@@ -143,13 +143,13 @@ def test_dead_node_is_never_reported_as_back_or_omitted(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = theatre.answer(Play(at, 10_000_000, 1))
+            answer = theatre.handle_command(Play(at, 10_000_000, 1))
             view, behind = fold(view, answer.facts), answer.behind
         if at >= then:
             subject = f"n{rng.randint(1, nodes)}"
             verb = rng.choice(("partition", "heal", "heal", "kill", "start", "isolate", "pause"))
             # The simulator rejects some of these random faults.
-            view = fold(view, theatre.answer(ManualFault(verb, subject)).facts)
+            view = fold(view, theatre.handle_command(ManualFault(verb, subject)).facts)
             then = at + rng.randint(1, 12) * 500 * MS
         _check(view, view.at)
 

@@ -35,7 +35,7 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
         at += 250 * MS
         behind = True
         while behind:
-            answer = session.answer(Play(at, 10_000_000))
+            answer = session.handle_command(Play(at, 10_000_000))
             view, behind = fold(view, answer.facts), answer.behind
             delivered += [
                 (f.at, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
@@ -45,14 +45,14 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
                 {f"n{i}" for i in range(1, 6 + seed % 3)} - hurt.keys() - _recovering(view)
             )
             name, kind = rng.choice(well), rng.choice(("kill", "pause", "isolate"))
-            answer = session.answer(ManualFault(kind, name))
+            answer = session.handle_command(ManualFault(kind, name))
             view, then = fold(view, answer.facts), at + rng.randint(4, 30) * 250 * MS
             hurt[name] = kind, at
         elif at >= then:
             for name, (kind, _) in hurt.items():
                 ends = {"kill": "start", "pause": "resume", "isolate": "heal"}
                 subject = "" if kind == "isolate" else name
-                view = fold(view, session.answer(ManualFault(ends[kind], subject)).facts)
+                view = fold(view, session.handle_command(ManualFault(ends[kind], subject)).facts)
             hurt, then = {}, at + 12 * SECOND
         checked += _check_ages(verdict(view, at), hurt, at)
         for incident in (i for i in view.incidents if i.fault):
