@@ -299,6 +299,9 @@ run_tests() {
     # The shebang line of lint-imports is an absolute path, which breaks if the checkout is moved.
     step "layers (import-linter)" "$python" "$bin/lint-imports" --no-cache
     printf '==> tests (pytest)\n'
+    # Many container images disable bytecode files. Every worker, and every program that a test
+    # starts, would then compile the project again.
+    unset PYTHONDONTWRITEBYTECODE
     "$python" -m pytest -n "$workers" --dist loadgroup -m "$slow" "$@" ||
         fail "tests failed; see above."
 }
