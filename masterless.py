@@ -302,6 +302,7 @@ def _run_command(argv: list[str] | None) -> int:
     from tui.cli.errors import EXIT_FAILURE, EXIT_OK, INTERRUPTED, CommandError
     from tui.cli.interrupts import exit_on_interrupt, raise_on_interrupt
     from tui.cli.output import redirect_to_devnull, warn
+    from tui.cli.routes import run_through_route
     from tui.terminal import enable_ascii_fallback
 
     # Replace closed standard streams with the null device, so that reads and writes don't fail.
@@ -317,7 +318,7 @@ def _run_command(argv: list[str] | None) -> int:
     try:
         args = parser(arguments, prog).parse_args(arguments)
         raise_on_interrupt()
-        return args.run(args)
+        return run_through_route(args.run, args)
     except CommandError as error:
         exit_on_interrupt()  # Avoid a traceback if Ctrl-C interrupts the error message.
         warn(f"{prog}: {error}")

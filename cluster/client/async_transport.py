@@ -96,7 +96,7 @@ class AsyncTransport:
 
     def _create_connector(self, limit: int) -> aiohttp.BaseConnector:
         if current_route() is not None:
-            return RoutedConnector(None if self._tls is True else self._tls, limit=limit)
+            return RoutedConnector(None if isinstance(self._tls, bool) else self._tls, limit=limit)
         return aiohttp.TCPConnector(
             ssl=self._tls,
             limit=limit,

@@ -28,7 +28,8 @@ AlarmCode = Literal[
 """Codes of findings that need an operator's action. Scripts depend on them."""
 NoticeCode = Literal[
     "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
-    "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership",
+    "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership", "route-needed",
+    "route-uncertain",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
 StatementCode = Literal[
@@ -129,5 +130,7 @@ class Finding(Struct, frozen=True, array_like=True):
 
 STILL_SERVING_PREFIX: Final = "Still serving; "
 """Prefix of the message for an alarm that doesn't affect clients yet."""
+ROUTE_FAILED: Final = "route-failed"
+"""The subcode of the alarm that marks a view as old, because the route to the cluster is down."""
 OUT_OF_REACH: Final = "out-of-reach"
 """The code for members that their peers can reach but the inspector cannot."""

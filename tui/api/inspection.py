@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from contextvars import copy_context
 from functools import partial
 from ssl import SSLContext
 from typing import Final
@@ -24,6 +25,9 @@ from tui.cli.http_requests import (
 )
 from tui.engines.errors import PollErrorKind
 from tui.engines.registry import EngineError, without_secrets
+from tui.routes.findings import route_failure, with_doubt
+from tui.routes.opening import entry_address, open_route
+from tui.routes.options import parse_route
 from tui.sources.polled import read_cluster
 
 _KIND_OF_POLL_ERROR: Final[dict[PollErrorKind, ErrorKind]] = {
@@ -37,7 +41,12 @@ _KIND_OF_POLL_ERROR: Final[dict[PollErrorKind, ErrorKind]] = {
 
 
 def inspect(
-    addresses: str | Iterable[str], *, token: str = "", tls: bool | SSLContext = False
+    addresses: str | Iterable[str],
+    *,
+    token: str = "",
+    tls: bool | SSLContext = False,
+    via: str | None = None,
+    mapped: Mapping[str, str] | None = None,
 ) -> Status:
     """Query every node of a cluster, and return the cluster's health.
 
@@ -48,9 +57,28 @@ def inspect(
     an external system, such as "redis://127.0.0.1:7000". If a problem might be transient, the function
     keeps polling for a few seconds.
 
-    Raises RequestError if no node can be read, and ValueError if an address is invalid.
+    `via` is a route as for `--via`, such as "ssh://bastion". `mapped` maps announced addresses to the
+    addresses to use instead, like `--map`. The route applies only to this call.
+
+    Raises RequestError if no node can be read, and ValueError if an address or the route is invalid.
+    If the route is the reason, the error's `code` is "route-failed".
     """
     text = join_addresses(addresses)
+    if via is None and not mapped:
+        return _inspect(text, token, tls)
+    options = parse_route(via, (f"{old}={new}" for old, new in (mapped or {}).items()))
+    with open_route(options) as tunnel:
+        try:
+            return _inspect(text, token, tls)
+        except RequestError as error:
+            tunnel.check().result()
+            if reason := route_failure(tunnel):
+                raise RequestError(reason, "unreachable", code="route-failed") from None
+            error.args = (with_doubt(str(error), tunnel),)
+            raise
+
+
+def _inspect(text: str, token: str, tls: bool | SSLContext) -> Status:
     scheme, separator, _ = text.partition("://")
     if separator and scheme.rpartition(",")[2] not in ("http", "https"):
         if token or tls:
@@ -63,7 +91,7 @@ def inspect(
     errors: list[RequestError] = []
     for seed in seeds:
         try:
-            return _inspect_from(seed, token, context)
+            return _inspect_from(entry_address(seed), token, context)
         except RequestError as error:
             errors.append(error)
     worst = min(errors, key=lambda error: error.kind == "unreachable")
@@ -102,7 +130,7 @@ def _inspect_external(url: str) -> Status:
     try:
         # The caller's thread might already run an event loop.
         with ThreadPoolExecutor(1) as thread:
-            result = thread.submit(asyncio.run, read_cluster(url)).result()
+            result = thread.submit(copy_context().run, asyncio.run, read_cluster(url)).result()
     except EngineError as error:
         raise ValueError(str(error)) from None
     if result.view.nodes:

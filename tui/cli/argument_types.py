@@ -24,6 +24,13 @@ password.
 """
 
 
+class ConfiguredAddress(str):
+    """The address of a cluster in config.toml, with the route that every command must take."""
+
+    via: str | None
+    maps: tuple[str, ...]
+
+
 def address(text: str) -> str:
     """Parse and normalise a cluster address.
 
@@ -32,15 +39,17 @@ def address(text: str) -> str:
     name refers to a cluster in config.toml.
     """
     if re.fullmatch(r"[\w-]*[^\W\d][\w-]*", text):
-        from tui.cli.settings import lookup_cluster_address, settings_path
+        from tui.cli.settings import lookup_cluster_address, settings, settings_path
 
         if configured := lookup_cluster_address(text):
             try:
-                return _parse_address(configured)
+                stored = ConfiguredAddress(_parse_address(configured))
             except argparse.ArgumentTypeError as error:
                 raise CommandError(
                     f"{settings_path()}, cluster {text}: {error}", EXIT_USAGE
                 ) from None
+            stored.via, stored.maps = settings().clusters[text].via, settings().clusters[text].maps
+            return stored
     return _parse_address(text)
 
 

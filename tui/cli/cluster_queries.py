@@ -7,7 +7,7 @@ longer than all of the requests together.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
 from time import sleep
@@ -19,6 +19,7 @@ from cluster.facts import (
     ClockCompared,
     Fact,
     FactsLost,
+    ServiceObserved,
     SnapshotTaken,
     WindowTried,
     decode_fact,
@@ -29,7 +30,9 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from tui.cli.errors import NoAnswerError
 from tui.fold.fold import fold
+from tui.routes.opening import current_tunnel
 from tui.sources.live import has_usable_http_address, is_forwarded
+from tui.sources.routed import own_route_findings
 from tui.view.model import OBSERVER, ClusterView
 
 RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict[str, str], bytes]]
@@ -88,12 +91,30 @@ def fetch_cluster_view(
         for snapshot in snapshots
         if snapshot.ahead_us
     ]
+    route = _route_findings(snapshots, failing.values())
     at = now()
     facts = [snapshot.fact for snapshot in snapshots] + [
         Fact(OBSERVER, 1, number, at, at, payload, (), "inferred")
-        for number, payload in enumerate([*clock_offsets, *failing.values(), *stuck], start=1)
+        for number, payload in enumerate(
+            [*clock_offsets, *failing.values(), *stuck, *route], start=1
+        )
     ]
     return fold(ClusterView(), facts), at
+
+
+def _route_findings(
+    snapshots: Sequence[_Snapshot], failing: Iterable[WindowTried]
+) -> list[ServiceObserved]:
+    """Return the findings about the route to the cluster, or about the need for one."""
+    reports = [s.fact.payload for s in snapshots if isinstance(s.fact.payload, SnapshotTaken)]
+    if not reports:
+        return []
+    members = [member.claim for member in reports[0].members]
+    tunnel, read = current_tunnel(), {report.name for report in reports}
+    if tunnel is None:  # A node that refuses connections or hangs doesn't need a route.
+        read |= {tried.subject for tried in failing}
+    findings = own_route_findings(tunnel, members, read)
+    return [ServiceObserved(findings, 0)] if findings else []
 
 
 def _fetch_snapshots(

@@ -15,7 +15,7 @@ INTERRUPTED: Final = 130
 
 CommandErrorKind = Literal[
     "usage", "failed", "rejected", "connection-refused", "hangs", "no-node", "no-answer", "tls",
-    "outcome-unknown", "gossip-port",
+    "outcome-unknown", "gossip-port", "route-failed",
 ]  # fmt: skip
 """The class of a failure.
 
@@ -28,6 +28,7 @@ CommandErrorKind = Literal[
 - tls: the server's certificate was rejected.
 - outcome-unknown: a change was sent, and no response arrived.
 - gossip-port: the address is a node's gossip address instead of its HTTP address.
+- route-failed: the route of `--via` doesn't work, so the state of the nodes is unknown.
 - no-answer: no node responded, for any other reason.
 """
 _KIND_OF_STATUS: Final[dict[int, CommandErrorKind]] = {

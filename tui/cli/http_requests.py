@@ -20,6 +20,7 @@ from tui.cli.errors import (
     with_address_errors,
 )
 from tui.cli.output import warn
+from tui.cli.routes import blame_route, route_hint
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:
@@ -75,7 +76,9 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
         with client, notify_if_slow(address) if interactive else nullcontext():
             yield client
     except ClientError as error:
-        raise to_command_error(address, error) from None
+        failure = to_command_error(address, error)
+        is_unknown = failure.kind == "outcome-unknown"  # That matters more than the reason.
+        raise (failure if is_unknown else blame_route(failure)) from None
 
 
 def send_request(
@@ -177,6 +180,8 @@ def _no_response_error(
             f"cannot connect to {address}: {reason}. Check that the node is running and that this is "
             "its HTTP address."
         )
+        hint = route_hint("unreachable" if error.kind == "timeout" else error.kind, address)
+        message = f"{message[:-1]}{hint}."
     return NoAnswerError(message, failure, kind)
 
 
@@ -304,7 +309,10 @@ def _require_nodes(address: str, result: PollResult) -> None:
         at: CommandError(error.detail, EXIT_UNREACHABLE, kinds.get(error.kind))
         for at, error in result.by_address
     }
-    raise with_address_errors(CommandError(message, EXIT_UNREACHABLE, kind), by_address)
+    failure = with_address_errors(CommandError(message, EXIT_UNREACHABLE, kind), by_address)
+    if result.failure is not None:
+        failure.args = (f"{failure}{route_hint(result.failure.kind, without_secrets(address))}",)
+    raise blame_route(failure)
 
 
 async def watch_external(address: str, on_view: Any) -> int:

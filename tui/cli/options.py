@@ -57,8 +57,9 @@ def add_address(parser: Parser, *, json: bool = False, allow_external: bool = Fa
 
 def add_credential_options(parser: Parser) -> None:
     """Add the options that specify credential files for external systems, such as Redis. Each file
-    name is appended to the cluster address as a query parameter.
+    name is appended to the cluster address as a query parameter. Also add `--via` and `--map`.
     """
+    add_route_options(parser)
     files: dict[str, dict[str, SecretFileOption]] = {}
     for scheme, engine in ENGINES.items():
         if engine.file is not None and not engine.same_as:
@@ -86,6 +87,22 @@ def add_credential_options(parser: Parser) -> None:
         return run(args)
 
     parser.set_defaults(run=run_with_credentials)
+
+
+def add_route_options(parser: Parser) -> None:
+    """Add `--via` and `--map` to a command that reads a whole cluster."""
+    parser.add_argument(
+        "--via",
+        metavar="ROUTE",
+        help="Route to the cluster: ssh://[USER@]HOST[:PORT], socks5://HOST:PORT or k8s://[CONTEXT/]NAMESPACE?selector=LABELS",
+    )
+    parser.add_argument(
+        "--map",
+        action="append",
+        dest="maps",
+        metavar="ANNOUNCED=LOCAL",
+        help="Address to use in place of an announced one, each as HOST or HOST:PORT (can be repeated)",
+    )
 
 
 def _example_url(scheme: str) -> str:

@@ -14,6 +14,7 @@ from tui.fold.fold import fold
 from tui.names import Action
 from tui.recording.playback import TimelineView
 from tui.recording.timeline import FactTimeline
+from tui.status.state.observed import live_view_time
 from tui.view.model import ClusterView, Simulated
 
 Now = Callable[[ClusterView], int]
@@ -22,9 +23,9 @@ Now = Callable[[ClusterView], int]
 
 def live_time_us(view: ClusterView) -> int:
     """Return the current time for a live dashboard. This is the wall-clock time, unless the latest
-    event has a later timestamp.
+    event has a later timestamp or the route to the cluster is down.
     """
-    return max(clock.now(), view.at)
+    return live_view_time(view, clock.now())
 
 
 class SimulationClock(Protocol):

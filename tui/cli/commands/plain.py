@@ -18,6 +18,7 @@ from tui.cli.text.layout import clock
 from tui.fold.fold import fold
 from tui.sources.live import LiveSource, now_us
 from tui.sources.polled import ExternalClusterSource, open_fact_source
+from tui.status.state.observed import live_view_time
 from tui.view.format import counted
 from tui.view.model import ClusterView
 
@@ -125,4 +126,4 @@ async def _print_events(
         batch: Sequence[Fact] = [*lab_facts, *source.drain()]
         lab_facts.clear()
         view = fold(view, batch)
-        plain.print_new_events(view, max(now_us(), view.at))
+        plain.print_new_events(view, live_view_time(view, now_us()))

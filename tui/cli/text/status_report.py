@@ -423,6 +423,7 @@ UNANSWERED: Final = {
     "connection-refused": "no process is listening at the address",
     "hangs": "the connection was accepted but no response arrived, so the process is paused or hung",
     "no-node": "the server at the address is not a masterless node",
+    "route-failed": "the route of --via failed, so the state of the nodes is unknown",
     "no-answer": "no node could be queried for another reason, which the text gives",
 }
 """Reason codes that `status` reports when it exits with status 3. Scripts depend on these codes."""

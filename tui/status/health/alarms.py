@@ -47,6 +47,8 @@ NOTICES: Final[dict[NoticeCode, str]] = {
     "began-empty": "all nodes restarted without data, and it is unknown whether they had any",
     "owns-nothing": "a member owns no part of the data",
     "uneven-ownership": "one node owns much more of a keyspace than another node",
+    "route-needed": "some members can be read only with --via or --map",
+    "route-uncertain": "the route, instead of a node, might have made a connection fail",
 }
 """Descriptions of the informational codes, which don't affect the exit status."""
 

@@ -57,7 +57,13 @@ from tui.view.model import ClusterView
 
 LOST_US: Final = 10_000_000
 """Microseconds for which the verdict mentions facts that the dashboard missed."""
-_IMPORTANT_NOTICES: Final = ("began-empty", "owns-nothing", "uneven-ownership")
+_IMPORTANT_NOTICES: Final = (
+    "began-empty",
+    "owns-nothing",
+    "uneven-ownership",
+    "route-needed",
+    "route-uncertain",
+)
 """Codes of the notices that the full verdict includes even if the status line has no room."""
 
 

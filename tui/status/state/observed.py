@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
+from cluster.values.findings import ROUTE_FAILED
 from cluster.values.members import MemberState, NodeId, natural_order
 from cluster.values.observed import (
     GroupOpinion,
@@ -69,6 +70,12 @@ def is_adapter_detached(view: ClusterView) -> bool:
     nodes is then unknown, and their silence is not an outage.
     """
     return any(finding.code == "nobody-reports" for finding in view.troubles)
+
+
+def live_view_time(view: ClusterView, now: int) -> int:
+    """Return the time at which to show a live view. It stands still while the route is down."""
+    is_old = any(finding.subcode == ROUTE_FAILED for finding in view.troubles)
+    return view.at if is_old else max(now, view.at)
 
 
 # --- rings -----------------------------------------------------------------------------------------

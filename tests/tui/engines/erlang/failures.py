@@ -44,12 +44,11 @@ FAULTS = {
     "TLS": {"met": _replies_with(TLS_ALERT)},
     "no node list": {},
     "other cookie": {},
-    "other name": {},
     "not registered": {},
     "no epmd": {},
 }
 """The attributes of the fake node for each fault. `_poll` sets up the faults that have none."""
-_TARGETS = {"other name": "n1@localhost", "not registered": "n9@127.0.0.1"}
+_TARGETS = {"not registered": "n9@127.0.0.1"}
 
 
 class FailedPoll(NamedTuple):

@@ -172,7 +172,6 @@ FAILURES = {
     "TLS": ("tls", "inet_tls"),
     "no node list": ("other", NAME),
     "other cookie": ("auth", "--cookie"),
-    "other name": ("other", f"erlang://{NAME}"),
     "not registered": ("unreachable", "n9@127.0.0.1"),
     "no epmd": ("refused", "127.0.0.1:"),
 }

@@ -395,7 +395,6 @@ ERRORS = {
     "TLS": "n1@127.0.0.1 uses TLS distribution (-proto_dist inet_tls); use the scheme erlangs://, and specify its CA with ?cacert=FILE",
     "no node list": "n1@127.0.0.1 does not report its connected nodes",
     "other cookie": "n1@127.0.0.1 has a different cookie; specify its cookie file with --cookie FILE",
-    "other name": "the node at n1@localhost is named n1@127.0.0.1; use erlang://n1@127.0.0.1",
     "not registered": "n9@127.0.0.1 is not running: n9 is not registered with the port mapper (epmd) on 127.0.0.1; if the node runs without epmd (-erl_epmd_port), specify it as n9@127.0.0.1:PORT",
     "no epmd": "no port mapper (epmd) responds at 127.0.0.1:PORT (Connection refused), so n1@127.0.0.1 cannot be located; if the node runs without epmd (-erl_epmd_port), specify it as n1@127.0.0.1:PORT, and otherwise start epmd",
 }

@@ -227,9 +227,11 @@ async def _query_epmd(host: str, epmd: int, request: bytes) -> bytes:
     return raw
 
 
-async def query_node_port(node: str, epmd: int) -> int:
-    """Look up a node's port in its host's port mapper. Raises ErlangError if the lookup fails."""
-    name, _, host = node.partition("@")
+async def query_node_port(node: str, epmd: int, host: str = "") -> int:
+    """Look up a node's port in the port mapper on `host`, which defaults to the host in the node's
+    name. Raises ErlangError if the lookup fails.
+    """
+    name, host = node.partition("@")[0], host or node.partition("@")[2]
     try:
         raw = await _query_epmd(host, epmd, encode_port_request(name))
     except (OSError, UnicodeError) as error:

@@ -13,6 +13,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.client.tls import client_context
 from cluster.values.members import NodeId
@@ -34,6 +35,18 @@ class Transport(Struct, frozen=True):
     shared_port: int = 0
     """The distribution port of all other nodes, or 0 if the address specifies none."""
     tls: ssl.SSLContext | None = None
+    hosts: Mapping[str, str] = {}
+    """The host at which to reach a node, for each node whose name contains a different host."""
+
+    def host(self, node: str) -> str:
+        """Return the host at which the node and its port mapper accept connections."""
+        return self.hosts.get(node) or host_of(node)
+
+    def with_alias(self, node: str, alias: str) -> Transport:
+        """Return settings that reach `node` at the host and the port of `alias`."""
+        port = self.specified_port(alias)
+        ports = {**self.ports, node: port} if port else self.ports
+        return replace(self, ports=ports, hosts={node: self.host(alias)})
 
     def specified_port(self, node: str) -> int:
         """Return the distribution port that the cluster address specifies for the node, or 0 if it

@@ -1,0 +1,43 @@
+"""Runs the cases in tests/bench/routes, in namespaces that have no route to the nodes."""
+
+from __future__ import annotations
+
+import sys
+
+import pytest
+
+from tests.bench.drills.rig import MISSING, ROOT, is_supported, run_isolated
+from tests.bench.routes import bastion, kubernetes
+from tests.bench.routes.systems import Erlang, RedisMasters, system_named
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+
+def require(*installed: bool) -> None:
+    if not is_supported():
+        pytest.skip(MISSING)
+    if not all(installed):
+        pytest.skip("a server is missing; .ci/run installs it")
+
+
+def run_cases(file: str) -> int:
+    # The relays' threads and sockets end with the namespaces.
+    command = [sys.executable, "-m", "pytest", "-p", "no:unraisableexception", "--tb=short"]
+    return run_isolated([*command, ROOT / "tests/bench/routes" / file])
+
+
+def test_routes_through_a_real_sshd() -> None:
+    require(bastion.is_installed(), RedisMasters.is_installed())
+    assert run_cases("ssh_cases.py") == 0
+
+
+def test_route_through_a_real_kubernetes_api_server() -> None:
+    require(kubernetes.is_installed(), RedisMasters.is_installed(), Erlang.is_installed())
+    assert run_cases("kubernetes_cases.py") == 0
+
+
+@pytest.mark.parametrize(("system", "states"), [("etcd", "slow-link,kill"), ("masterless", "kill")])
+def test_fault_has_the_same_codes_through_ssh(system: str, states: str) -> None:
+    require(bastion.is_installed(), system_named(system).is_installed())
+    command = [sys.executable, "-m", "tests.bench.routes.compare", "--inside", f"--states={states}"]
+    assert run_isolated([*command, system]) == 0

@@ -1,0 +1,109 @@
+"""Tests of the routes that need no server. tests/real/test_routes.py has those that do."""
+
+from __future__ import annotations
+
+import json
+import socket
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import masterless
+from cluster.client.routing import current_route
+from cluster.values.members import NodeId
+from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
+from tui.cli import settings
+from tui.routes.diagnostics import SshLog
+from tui.routes.options import HostPort
+from tui.routes.tunnel import RouteError
+from tui.sources.polled import read_cluster
+
+
+@pytest.fixture
+def closed_port() -> Iterator[int]:
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield reserved.getsockname()[1]
+
+
+@pytest.fixture
+def configuration(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
+    monkeypatch.setattr(settings, "settings_path", lambda: tmp_path / "config.toml")
+    settings.settings.cache_clear()
+    yield tmp_path / "config.toml"
+    settings.settings.cache_clear()
+
+
+@pytest.mark.parametrize(
+    ("route", "program"), [("ssh://bastion", "ssh"), ("k8s://prod?selector=a=b", "kubectl")]
+)
+@pytest.mark.parametrize("address", ["redis://127.0.0.1", "7500"])
+def test_missing_program_is_a_failure_of_the_route(
+    route: str, program: str, address: str, tmp_path: Path, monkeypatch, capsys
+) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert masterless.main(["status", address, "--via", route, "--json"]) == 3
+    (reason,) = json.loads(capsys.readouterr().out)["reasons"]
+    assert reason["word"] == "route-failed"
+    assert f"{program} is not on the PATH" in reason["text"]
+    assert current_route() is None
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "kv get cat --at prod", "drain prod", "forget n1 --yes --at prod", "rooms prod", "flow prod",
+        "incidents prod", "transfers prod", "plan prod --join n9", "members prod", "ring prod",
+        "fault heal --at prod",
+    ],
+)  # fmt: skip
+def test_no_command_bypasses_the_stored_route(
+    command: str, configuration: Path, closed_port: int, capsys
+) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as other_cluster:
+        address, proxy = f"127.0.0.1:{other_cluster.getsockname()[1]}", f"127.0.0.1:{closed_port}"
+        configuration.write_text(f'[clusters.prod]\naddress="{address}"\nvia="socks5://{proxy}"')
+        assert masterless.main(command.split()) == 3
+        other_cluster.setblocking(False)
+        with pytest.raises(BlockingIOError):
+            other_cluster.accept()
+    assert proxy in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("line", ['via = "ssh://-v"', "via = 1", 'map = "a=b"', 'map = ["a"]'])
+def test_invalid_stored_route_is_reported_with_its_line(line: str, configuration: Path, capsys):
+    configuration.write_text(f'[clusters.prod]\naddress = "redis://db"\n{line}\n')
+    assert masterless.main(["status", "prod"]) == 2
+    assert "line 3" in capsys.readouterr().err
+
+
+def test_python_api_reports_the_route_and_a_closed_mapped_port(closed_port: int) -> None:
+    with pytest.raises(masterless.RequestError) as raised:
+        masterless.inspect("redis://127.0.0.1", via=f"socks5://127.0.0.1:{closed_port}")
+    assert raised.value.code == "route-failed"
+    with pytest.raises(masterless.RequestError, match="either the node is down or the port"):
+        masterless.inspect("127.0.0.2:7500", mapped={"127.0.0.2:7500": str(closed_port)})
+
+
+def test_ssh_failures_are_attributed_to_their_own_addresses() -> None:
+    log = SshLog(1080, sys.stderr.write)
+    free = "debug1: channel {}: free: direct-tcpip: listening port 1080 for {} port 1, connect from"
+    for line in (
+        "channel 2: open failed: connect failed: Connection refused",
+        "channel 3: open failed: administratively prohibited: open failed",
+        free.format(3, "b"), free.format(2, "a"), free.format(2, "healthy"),
+    ):  # fmt: skip
+        log.feed(line)
+    kinds = {address: type(error) for address, error in log.failures.items()}
+    assert kinds == {HostPort("a", 1): ConnectionRefusedError, HostPort("b", 1): RouteError}
+
+
+async def test_erlang_node_is_read_at_a_host_other_than_its_own(tmp_path: Path) -> None:
+    name = "n1@n1.invalid"
+    (tmp_path / "cookie").write_text(COOKIE)
+    async with Fake(name, plain(name)).up() as fake:
+        options = f"epmd={fake.epmd}&cookie-file={tmp_path / 'cookie'}"
+        result = await read_cluster(f"erlang://n1@127.0.0.1?{options}", 0)
+    assert (list(result.view.nodes), result.failure) == ([NodeId(name)], None)

@@ -1,0 +1,63 @@
+"""Opens the route of `--via` and `--map` while a command runs, and blames it for failures."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from collections.abc import Callable
+
+from tui.cli.argument_types import ConfiguredAddress
+from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+
+
+def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.Namespace) -> int:
+    """Run any command with the route from its options, or else from the cluster that it names."""
+    stored = next((v for v in vars(args).values() if isinstance(v, ConfiguredAddress)), None)
+    via, maps = getattr(args, "via", None), getattr(args, "maps", None)
+    if stored is not None:
+        via, maps = stored.via if via is None else via, maps or stored.maps
+    if via is None and not maps:
+        return run(args)
+    from tui.routes.opening import entry_address, open_route
+    from tui.routes.options import parse_route
+
+    try:
+        options = parse_route(via, maps or ())
+    except ValueError as error:
+        raise CommandError(str(error), EXIT_USAGE) from None
+    with open_route(options, all_threads=True):
+        # A command that changes one node has no `--via`, and must not get an arbitrary pod.
+        if hasattr(args, "via") and args.address and "://" not in args.address:
+            args.address = entry_address(args.address)
+        return run(args)
+
+
+def blame_route(error: CommandError) -> CommandError:
+    """Return the error to report when no node responded, considering that a route might be why."""
+    from cluster.client.routing import current_route
+
+    if current_route() is None or error.code != EXIT_UNREACHABLE:
+        return error
+    from tui.routes.findings import route_failure, with_doubt
+    from tui.routes.opening import current_tunnel
+
+    if tunnel := current_tunnel():
+        tunnel.check().result()
+        if reason := route_failure(tunnel):
+            return CommandError(reason, EXIT_UNREACHABLE, "route-failed")
+        error.args = (with_doubt(str(error), tunnel),)
+    return error
+
+
+def route_hint(failure_kind: str, address: str) -> str:
+    """Return a sentence to append if a route might help with a failed direct connection."""
+    from cluster.client.routing import current_route
+
+    is_local = re.search(r"(^|[/@])(127\.[\d.]+|localhost|\[::1\])([:,?]|$)", address)
+    if current_route() is not None:
+        return ""
+    if is_local and failure_kind == "closed":
+        return ". If this is a forwarded port, the node behind it might be down; --via can tell"
+    if not is_local and failure_kind == "unreachable":
+        return ". If the cluster is on another network, add --via ssh://HOST or --via k8s://..."
+    return ""

@@ -1,0 +1,87 @@
+"""The findings and messages about a route, and the advice to use one. This module does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from time import localtime, strftime
+from typing import Final
+
+from cluster.values.findings import ROUTE_FAILED, Finding
+from cluster.values.members import NodeId
+from tui.routes.options import HostPort, parse_host_port
+from tui.routes.tunnel import Tunnel
+from tui.view.format import capitalized, joined
+
+SUGGESTED_PORT: Final = 17_000
+"""The local port in the example of `--map`."""
+
+
+def route_failure(tunnel: Tunnel) -> str | None:
+    """Return the reason why no node could be read, if the route is certainly that reason."""
+    if failure := tunnel.failure:
+        return f"{tunnel.name} failed: {failure.detail}"
+    blocked = [doubt.text for doubt in list(tunnel.doubts.values()) if doubt.blocked]
+    return f"{tunnel.name} is restricted: {min(blocked)}" if blocked else None
+
+
+def with_doubt(message: str, tunnel: Tunnel) -> str:
+    """Extend the message about a failed connection if the route might have caused the failure."""
+    doubts = [finding.impact for finding in doubt_findings(tunnel)]
+    return f"{message.rstrip('.')}. {doubts[0]}" if doubts else message
+
+
+def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
+    """Return the alarm that marks the view as old. Its `since` is the time of that view."""
+    failure, time = tunnel.failure, strftime("%H:%M:%S", localtime(last_read_us / 1e6))
+    return Finding(
+        "nobody-reports",
+        f"Old view from {time}: {tunnel.name} failed",
+        failure.detail if failure else "",
+        since=last_read_us,
+        short=f"Old view from {time}: the route failed",
+        outlook="masterless is reconnecting" if failure and failure.retry else "",
+        subcode=ROUTE_FAILED,
+    )
+
+
+def doubt_findings(tunnel: Tunnel) -> tuple[Finding, ...]:
+    """Return a notice if the route, instead of a node, might have made a connection fail."""
+    doubts = sorted(list(tunnel.doubts.values()))  # noqa: C414 (The tunnel's thread changes them.)
+    if not doubts:
+        return ()
+    more = f" ({len(doubts) - 1} more like this)" if len(doubts) > 1 else ""
+    text = doubts[0].text if doubts[0].text[0].isdigit() else capitalized(doubts[0].text)
+    short, subcode = "Either a node is down or its route is closed", "node-or-route"
+    if doubts[0].blocked:
+        short, subcode = "The route doesn't reach every node", "blocked"
+    return (Finding("route-uncertain", text + more, alarm=False, short=short, subcode=subcode),)
+
+
+def route_advice(addresses: Sequence[str]) -> str:
+    """Return the options that would help to reach the announced addresses."""
+    first = next(filter(None, map(parse_host_port, addresses)), HostPort("HOST"))
+    labels = first.host.split(".")
+    for kind in {"svc", "pod"}.intersection(labels[2:]):
+        return f"add --via 'k8s://{labels[labels.index(kind, 2) - 1]}?selector=LABELS'"
+    local = HostPort("127.0.0.1", first.port and SUGGESTED_PORT)
+    return f"add --via ssh://HOST, or --map {first}={local} for each forwarded port"
+
+
+def suggest_route_finding(addresses: Sequence[str]) -> Finding:
+    """Return a notice with the options that would help to reach the announced addresses."""
+    text = f"To read every member, {route_advice(addresses)}"
+    short = "To read every member, add --via or --map"
+    return Finding("route-needed", text, alarm=False, short=short)
+
+
+def stray_pod_findings(names: Iterable[str]) -> tuple[Finding, ...]:
+    """Return an alarm about running pods that are not members of the cluster."""
+    pods = sorted(map(NodeId, names))
+    if not pods:
+        return ()
+    subject = f"Pod {pods[0]} is" if len(pods) == 1 else f"Pods {joined(pods)} are"
+    impact, step = (
+        f"{subject} running but not in the cluster",
+        "check the log, or narrow the selector",
+    )
+    return (Finding("member-away", impact, next_step=step, subcode="pod-not-member"),)

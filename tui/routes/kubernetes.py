@@ -1,0 +1,202 @@
+"""The route through the user's own `kubectl`, with one `port-forward` process for each pod and port.
+
+A forward accepts every local connection, and exits if the port in the pod then refuses it. A new
+forward is therefore tested with a connection of its own. After a failure, connections fail at once
+with the same error until another forward has passed that test.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import os
+import socket
+from collections.abc import Callable
+from contextlib import AsyncExitStack, suppress
+from math import inf
+from time import monotonic
+from typing import Final
+
+from tui.routes.diagnostics import KubectlLog, forwarded_port
+from tui.routes.options import AddressMap, HostPort, PodSelection
+from tui.routes.pods import Pod, find_pod, parse_pods
+from tui.routes.programs import first_login, run_program
+from tui.routes.tunnel import RouteError, Tunnel
+
+LIST_EVERY_S: Final = 5.0
+"""Seconds between two lists of the pods. A failed connection also causes a list."""
+RETRY_S: Final = 1.0
+"""Minimum seconds before an unknown host causes another list, or a failed forward is restarted."""
+LIST_TIMEOUT_S: Final = 5.0
+"""Timeout of a list, in seconds, in addition to twice the duration of the previous list."""
+FORWARD_TIMEOUT_S: Final = 15.0
+REFUSAL_WAIT_S: Final = 1.0
+"""Maximum seconds for which the test of a new forward waits for a refusal."""
+SLOW_START_S: Final = 0.7
+"""Seconds of waiting for a forward after which an adapter's timeout might have expired."""
+STARTS_MAX: Final = 8
+"""Maximum number of forwards that start at the same time."""
+FORWARDS_MAX: Final = 256
+
+
+class _Forward:
+    """The state of the forward to one port of one pod."""
+
+    def __init__(self) -> None:
+        self.task: asyncio.Task[None] | None = None
+        self.port: int | None = None
+        """The local port, while the forward works."""
+        self.error: OSError | None = None
+        self.decided = asyncio.Event()
+        """Set while either `port` or `error` is."""
+
+
+class KubernetesTunnel(Tunnel):
+    """A route to the pods that a label selector matches."""
+
+    def __init__(self, selection: PodSelection, mapped: AddressMap) -> None:
+        super().__init__(mapped, f"the connection to Kubernetes namespace {selection.namespace}")
+        self.selection = selection
+        self.pods: list[Pod] = []
+        self._context = selection.context
+        self._listed_at = -inf
+        self._list_took_s = 0.0
+        self._forwards: dict[tuple[str, int], _Forward] = {}
+        """The forwards by the pod's UID and the port."""
+        self._starts = asyncio.Semaphore(STARTS_MAX)
+        self._starting: dict[_Forward, float] = {}
+        """The time since which a connection has been waiting for each forward that is starting."""
+
+    def pod_at(self, host: str) -> Pod | None:
+        """Return the pod that has this IP address or DNS name."""
+        return find_pod(self.pods, host, self.selection.namespace)
+
+    @property
+    def is_steady(self) -> bool:
+        return super().is_steady and not self._starting
+
+    def _kubectl(self, *arguments: str) -> list[str]:
+        context = [f"--context={self._context}"] if self._context else []
+        return ["kubectl", *context, f"--namespace={self.selection.namespace}", *arguments]
+
+    async def _establish(self) -> None:
+        self._spawn(self._follow_pods())
+        if (
+            self._context is None
+        ):  # The user might switch to another cluster while this one is open.
+            command = ["kubectl", "config", "current-context"]
+            async with run_program(command, lambda _line: None) as kubectl:
+                await kubectl.exited.wait()
+            self._context = os.fsdecode(bytes(kubectl.output)).strip() or None
+        with first_login() as (relay, timeout_s):
+            await self._list_pods(timeout_s, relay)
+
+    async def _probe(self) -> None:
+        try:
+            await self._list_pods(LIST_TIMEOUT_S + 2 * self._list_took_s)
+        except RouteError:
+            self._stop_forwards(keep=set())  # Their connections might take minutes to recover.
+            raise
+
+    async def _follow_pods(self) -> None:
+        while True:
+            await asyncio.sleep(LIST_EVERY_S)
+            if self.pods:
+                await self._check()
+
+    async def _list_pods(
+        self, timeout_s: float | None, relay: Callable[[str], None] | None = None
+    ) -> None:
+        selector, started_at = self.selection.selector, monotonic()
+        log = KubectlLog(relay) if relay else KubectlLog()
+        command = self._kubectl("get", "pods", f"--selector={selector}", "--output=json")
+        try:
+            async with run_program(command, log.feed, prompts=relay is not None) as kubectl:
+                await asyncio.wait_for(kubectl.exited.wait(), timeout_s)
+            if kubectl.status != 0:
+                raise RouteError(log.reason)
+            pods = parse_pods(kubectl.output)
+        except TimeoutError:
+            raise RouteError(f"kubectl got no response within {timeout_s:.0f} s") from None
+        except ValueError as error:
+            raise RouteError(f"kubectl printed an invalid list of pods ({error})") from None
+        if not self.pods and not any(pod.is_running for pod in pods):
+            raise RouteError(f"no running pod matches the selector {selector}")
+        self.pods, self._listed_at = pods, monotonic()
+        self._list_took_s = min(self._listed_at - started_at, LIST_TIMEOUT_S)
+        self._stop_forwards(keep={pod.metadata.uid for pod in pods if pod.is_running})
+
+    def _stop_forwards(self, keep: set[str]) -> None:
+        for key in [key for key in self._forwards if key[0] not in keep]:
+            if task := self._forwards.pop(key).task:
+                task.cancel()
+
+    async def _dial(self, target: HostPort) -> socket.socket:
+        pod = self.pod_at(target.host)
+        if not (pod and pod.is_running) and monotonic() - self._listed_at > RETRY_S:
+            self._spawn(self._check())  # The pod might be new. The caller tries again.
+        if pod is None:
+            raise OSError(-1, f"no pod that matches {self.selection.selector} has this address")
+        if not pod.is_running:
+            raise OSError(-1, f"pod {pod.name} is {pod.status.phase}")
+        key = pod.metadata.uid, target.port or 0
+        if key not in self._forwards and len(self._forwards) >= FORWARDS_MAX:
+            raise RouteError(f"more than {FORWARDS_MAX} ports would be forwarded")
+        forward = self._forwards.setdefault(key, _Forward())
+        if forward.task is None or forward.task.done():
+            forward.task = self._spawn(self._keep_forward(forward, pod, target))
+        if not forward.decided.is_set():
+            self._starting.setdefault(forward, monotonic())
+            await forward.decided.wait()
+        if forward.port is None:
+            raise OSError(*(forward.error or RouteError("the forward has ended")).args)
+        return await super()._dial(HostPort("127.0.0.1", forward.port))
+
+    async def _keep_forward(self, forward: _Forward, pod: Pod, target: HostPort) -> None:
+        """Run one `kubectl port-forward` until it exits, and record the reason."""
+        log = KubectlLog()
+        try:
+            await self._forward(forward, pod, target, log)
+        except OSError as error:
+            log.reason = error.strerror or "timed out"
+        finally:
+            worked, forward.port = forward.port is not None, None
+            self._decide(forward)
+        if log.refused.is_set():
+            forward.error = OSError(errno.ECONNREFUSED, os.strerror(errno.ECONNREFUSED))
+            self.doubts.pop(target, None)
+        elif worked:
+            self._interrupt()
+            forward.decided.clear()  # The next connection waits for a new forward.
+            return
+        else:
+            forward.error = RouteError(f"cannot forward a port of pod {pod.name}")
+            self._doubt(target, f"{forward.error.detail} ({log.reason})", blocked=True)
+        await asyncio.sleep(RETRY_S)
+
+    async def _forward(
+        self, forward: _Forward, pod: Pod, target: HostPort, log: KubectlLog
+    ) -> None:
+        command = self._kubectl("port-forward", "--address=127.0.0.1", "--", f"pod/{pod.name}")
+        async with AsyncExitStack() as stack:
+            async with self._starts, asyncio.timeout(FORWARD_TIMEOUT_S):
+                started_at = monotonic()
+                kubectl = await stack.enter_async_context(
+                    run_program([*command, f":{target.port}"], log.feed)
+                )
+                await kubectl.wait_for(kubectl.has_output)
+            if (port := forwarded_port(kubectl.output)) is None:
+                return
+            # A refusal needs fewer round trips than the start of the forward did.
+            wait_s = min(monotonic() - started_at, REFUSAL_WAIT_S)
+            with await super()._dial(HostPort("127.0.0.1", port)), suppress(TimeoutError):
+                await asyncio.wait_for(kubectl.wait_for(log.refused), wait_s)
+                return
+            forward.port, forward.error = port, None
+            self._decide(forward)
+            await kubectl.wait_for(log.refused)
+
+    def _decide(self, forward: _Forward) -> None:
+        forward.decided.set()
+        if monotonic() - self._starting.pop(forward, inf) > SLOW_START_S:
+            self._interrupt()

@@ -1,0 +1,198 @@
+"""The base class of the routes, which checks a route separately from the nodes behind it.
+
+A command runs several event loops in turn, and also connects from threads. A tunnel therefore has a
+thread and an event loop of its own, on which all methods with a leading underscore run.
+
+A route that breaks looks like the failure of every node. Before a source reports that a node has
+failed, it calls `check`. If the check fails, the tunnel tries to restore the route until it works.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Coroutine
+from concurrent.futures import Future
+from contextlib import suppress
+from math import inf
+from threading import Thread
+from time import monotonic
+from typing import Any, Final, NamedTuple, TypeVar
+
+from cluster.client.connections import open_direct_socket
+from tui.routes.options import AddressMap, HostPort
+
+T = TypeVar("T")
+
+RESTORE_EVERY_S: Final = 1.5
+"""Seconds between the starts of two attempts to restore a route. The attempts overlap, so that one
+that began during the outage doesn't delay the recovery.
+"""
+RESTORE_TIMEOUT_S: Final = 12.0
+UNSTEADY_S: Final = 2.5
+"""Seconds that the adapters need to reconnect after the route has interrupted a connection."""
+DOUBTS_MAX: Final = 256
+
+
+class RouteError(OSError):
+    """An error of the route itself, which says nothing about the nodes."""
+
+    def __init__(self, detail: str, *, retry: bool = True) -> None:
+        super().__init__(-1, detail)  # Like the resolver's errors, it has no system error number.
+        self.detail = detail
+        self.retry = retry
+        """Whether another attempt is allowed. Repeating a rejected login can lock the account."""
+
+
+class Doubt(NamedTuple):
+    """The reason why a failed connection doesn't prove that its node is down."""
+
+    text: str
+    blocked: bool = False
+    """Whether the route certainly caused the failure, as opposed to either the route or the node."""
+
+
+class Tunnel:
+    """A route that maps addresses and then connects directly. Subclasses connect in other ways."""
+
+    def __init__(self, mapped: AddressMap, name: str = "the route") -> None:
+        self.name = name
+        """A noun phrase for messages, such as "the SSH connection to bastion"."""
+        self.failure: RouteError | None = None
+        """The reason why the route doesn't work now, or None if it does."""
+        self.doubts: dict[HostPort, Doubt] = {}
+        """The doubts about the addresses whose latest connection failed."""
+        self._mapped = mapped
+        self._interrupted_at = -inf
+        self._loop = asyncio.new_event_loop()
+        self._thread = Thread(target=self._loop.run_forever, name="route", daemon=True)
+        self._tasks: set[asyncio.Task[Any]] = set()
+        self._checking: asyncio.Task[None] | None = None
+
+    # --- Methods that a subclass provides ----------------------------------------------------------
+
+    async def _establish(self) -> None:
+        """Set up the route for the first time, with prompts if necessary. Raises RouteError."""
+        await self._probe()
+
+    async def _probe(self) -> None:
+        """Check the route without involving a node. Raises RouteError."""
+
+    async def _restore(self) -> None:
+        """Try once to make a failed route work, without prompts. Raises RouteError."""
+        await self._probe()
+
+    async def _dial(self, target: HostPort) -> socket.socket:
+        """Connect to an address at the far end of the route."""
+        return await open_direct_socket(target.host, target.port or 0)
+
+    # --- The interface for other threads -----------------------------------------------------------
+
+    def open(self) -> None:
+        """Set up the route, and return when it works or `failure` is set."""
+        self._thread.start()
+        self._submit(self._guard(self._establish())).result()
+
+    def close(self) -> None:
+        """Stop the route's programs and its thread."""
+        if self._thread.is_alive():
+            self._submit(_cancel_other_tasks()).result()
+            self._loop.call_soon_threadsafe(self._loop.stop)
+            self._thread.join()
+        self._loop.close()
+
+    def connect(self, host: str, port: int) -> Future[socket.socket]:
+        """Start to connect to an announced address."""
+        return self._submit(self._connect(HostPort(host, port)))
+
+    def check(self) -> Future[None]:
+        """Start to check the route. The result is in `failure` when the future is done."""
+        return self._submit(self._check())
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether the route has worked for long enough that a failed connection is due to its node."""
+        return self.failure is None and monotonic() - self._interrupted_at > UNSTEADY_S
+
+    # --- The tunnel's own thread -------------------------------------------------------------------
+
+    def _submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+        return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
+
+    def _spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+        task = asyncio.create_task(coroutine)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def _connect(self, announced: HostPort) -> socket.socket:
+        if self.failure is not None:
+            raise RouteError(self.failure.detail)
+        host = announced.host.lower()
+        local = self._mapped.get(announced._replace(host=host)) or self._mapped.get(HostPort(host))
+        target = HostPort(local.host, local.port or announced.port) if local else announced
+        try:
+            sock = await self._dial(target)
+        except ConnectionRefusedError:
+            if local:
+                closed = f"{target}, to which {announced} is mapped, refuses connections"
+                self._doubt(target, f"{closed}, so either the node is down or the port is closed")
+            raise
+        self.doubts.pop(target, None)
+        return sock
+
+    def _doubt(self, target: HostPort, text: str, *, blocked: bool = False) -> None:
+        if len(self.doubts) < DOUBTS_MAX:
+            self.doubts[target] = Doubt(text, blocked)
+
+    def _interrupt(self) -> None:
+        """Record that the route has just made a connection fail."""
+        self._interrupted_at = monotonic()
+
+    async def _check(self) -> None:
+        if self.failure is None:
+            if self._checking is None or self._checking.done():
+                self._checking = self._spawn(self._guard(self._probe()))
+            await asyncio.shield(self._checking)
+
+    async def _guard(self, step: Coroutine[Any, Any, None]) -> None:
+        try:
+            await step
+        except RouteError as error:
+            self._fail(error)
+
+    def _fail(self, error: RouteError) -> None:
+        if self.failure is None:
+            self.failure = error
+            self._spawn(self._recover())
+
+    async def _recover(self) -> None:
+        restored = asyncio.Event()
+
+        async def attempt() -> None:
+            try:
+                async with asyncio.timeout(RESTORE_TIMEOUT_S):
+                    await self._restore()
+                restored.set()
+            except RouteError as error:
+                self.failure = error if self.failure and self.failure.retry else self.failure
+            except TimeoutError:
+                pass
+
+        attempts: list[asyncio.Task[None]] = []
+        while not restored.is_set():
+            attempts = [task for task in attempts if not task.done()]
+            attempts.append(self._spawn(attempt()))
+            with suppress(TimeoutError):
+                await asyncio.wait_for(restored.wait(), RESTORE_EVERY_S)
+        for task in attempts:
+            task.cancel()
+        self._interrupt()
+        self.failure = None
+
+
+async def _cancel_other_tasks() -> None:
+    while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)

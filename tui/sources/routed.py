@@ -1,0 +1,163 @@
+"""Keeps the failures of a route apart from the failures of the nodes behind it.
+
+Adapters don't know how their connections are made, so a broken route looks to them like dead nodes.
+`RoutedAdapter` passes on a poll with a newly failed node only after it has checked the route. While
+the route is down, it repeats the last good poll with a finding that marks the poll as old.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection
+from math import inf
+from time import monotonic
+from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
+
+from cluster.runtime import clock
+from cluster.values.findings import OUT_OF_REACH, Finding
+from cluster.values.members import Claim, MemberState, NodeId
+from tui.engines.errors import PollError
+from tui.engines.poll import EVERY_S, Poll
+from tui.engines.registry import ENGINES
+from tui.routes.findings import (
+    doubt_findings,
+    route_failed_finding,
+    stray_pod_findings,
+    suggest_route_finding,
+)
+from tui.routes.kubernetes import KubernetesTunnel
+from tui.routes.pods import list_pods_in_url
+from tui.routes.tunnel import Tunnel
+
+if TYPE_CHECKING:
+    from tui.sources.polled import EngineAdapter
+
+SILENCE_S: Final = 1.25
+"""Seconds without a reply from any node after which the route is checked."""
+HOLD_MAX_S: Final = 20.0
+"""Maximum seconds for which a poll is repeated because the route is interrupting connections."""
+POD_GONE_S: Final = 10.0
+"""Seconds for which a deleted pod is still expected, because a StatefulSet creates it again."""
+
+
+class RoutedAdapter:
+    """An adapter that reads a cluster through a tunnel, by means of the system's own adapter."""
+
+    def __init__(
+        self, address: str, tunnel: Tunnel, open_adapter: Callable[[str], EngineAdapter]
+    ) -> None:
+        self._address, self._tunnel, self._open_adapter = address, tunnel, open_adapter
+        self._pods: dict[str, float] = {}
+        """The pods that the adapter expects, each with the time when it was last listed."""
+        self._adapter = None if isinstance(tunnel, KubernetesTunnel) else open_adapter(address)
+        self.every_s = self._adapter.every_s if self._adapter else EVERY_S
+        self._last: Poll | None = None
+        self._confirmed_at = -inf
+        """The time when a reply or a check last showed that the route works."""
+
+    @property
+    def failure(self) -> PollError | None:
+        if failure := self._tunnel.failure:
+            return PollError("unreachable", f"{self._tunnel.name} failed: {failure.detail}")
+        return getattr(self._adapter, "failure", None)
+
+    @property
+    def trouble(self) -> str:
+        failure = self.failure
+        return failure.detail if failure else ""
+
+    async def look(self, every_us: int) -> Poll:
+        tunnel, deadline, earlier = self._tunnel, monotonic() + HOLD_MAX_S, {}
+        while tunnel.failure is None:
+            poll = await (await self._current_adapter()).look(every_us)
+            has_new_failures = bool(poll.silent.keys() - (self._last.silent if self._last else {}))
+            if has_new_failures or (not poll.rows and monotonic() - self._confirmed_at > SILENCE_S):
+                await asyncio.wrap_future(tunnel.check())
+                self._confirmed_at = monotonic()
+            if tunnel.failure is not None:
+                break
+            self._confirmed_at = monotonic() if poll.rows else self._confirmed_at
+            earlier = {n: row for n, row in (earlier | poll.rows).items() if n not in poll.silent}
+            if tunnel.is_steady or not has_new_failures or monotonic() > deadline:
+                doubts = doubt_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
+                self._last = replace(poll, rows=earlier, findings=(*poll.findings, *doubts))
+                return self._last
+            await asyncio.sleep(EVERY_S)
+        last = self._last or Poll(clock.now(), every_us, {})
+        findings = (route_failed_finding(tunnel, last.at), *last.findings)
+        return replace(last, rows={}, findings=findings, unsettled=False, pending=())
+
+    async def _current_adapter(self) -> EngineAdapter:
+        """Return the system's adapter. With Kubernetes, replace it if the set of pods has changed."""
+        tunnel, now = self._tunnel, monotonic()
+        if isinstance(tunnel, KubernetesTunnel):
+            pods = [pod for pod in tunnel.pods if pod.is_running or pod.name in self._pods]
+            pods = [pod for pod in pods if pod.status.phase not in ("Succeeded", "Failed")]
+            is_new = any(pod.name not in self._pods for pod in pods)
+            self._pods |= {pod.name: now for pod in pods}
+            if pods and (is_new or now - min(self._pods.values()) > POD_GONE_S):
+                await self.close()
+                self._pods = {pod.name: now for pod in pods}
+                has_login = ENGINES[self._address.partition("://")[0]].login
+                namespace = tunnel.selection.namespace
+                url = list_pods_in_url(self._address, pods, namespace, has_login=has_login)
+                self._adapter = self._open_adapter(url)
+        assert self._adapter is not None, "a Kubernetes tunnel opens only if a pod is running"
+        return self._adapter
+
+    async def wait(self) -> None:
+        wait = getattr(self._adapter, "wait", None)
+        await (wait() if wait and not self._tunnel.failure else asyncio.sleep(self.every_s))
+
+    async def close(self) -> None:
+        if self._adapter is not None:
+            await self._adapter.close()
+
+
+def _has_unconfirmed_failure(poll: Poll) -> bool:
+    """Return whether a node can't be read although its peers don't agree that it is down."""
+    states = (
+        {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
+        for name in poll.silent
+    )
+    return any(not each or MemberState.ALIVE in each for each in states)
+
+
+def suggest_route(poll: Poll, adapter: object) -> Poll:
+    """Add advice to a direct poll if members that their peers can reach were never connected."""
+    names = [
+        name
+        for finding in poll.findings
+        if finding.code == OUT_OF_REACH
+        for name in finding.nodes
+        if poll.failures.get(name, "unreachable") in ("unreachable", "refused", "wrong-protocol")
+        and finding.subcode != "booting"
+        and name in poll.silent
+    ]
+    if not names:
+        return poll
+    endpoints = getattr(getattr(adapter, "poller", None), "endpoints", ())
+    addresses = sorted(e.address for e in endpoints if e.error and e.reply is None)
+    advice = suggest_route_finding(addresses or [name.rpartition("@")[2] for name in names])
+    return replace(poll, findings=(*poll.findings, advice))
+
+
+def own_route_findings(
+    tunnel: Tunnel | None, members: Collection[Claim], read: Collection[NodeId]
+) -> tuple[Finding, ...]:
+    """Return the findings about the route to a masterless cluster. `read` has the members that
+    this machine can reach.
+    """
+    alive = (member for member in members if member.state is MemberState.ALIVE)
+    unreachable = [m.http_address for m in alive if m.http_address and m.name not in read]
+    if tunnel is None:
+        return (suggest_route_finding(unreachable),) if unreachable else ()
+    doubts = doubt_findings(tunnel) if unreachable else ()
+    if not isinstance(tunnel, KubernetesTunnel):
+        return doubts
+    addresses = (a for member in members for a in (member.gossip, member.http_address))
+    found = {tunnel.pod_at(address.rpartition(":")[0].strip("[]")) for address in addresses}
+    strays = (pod.name for pod in tunnel.pods if pod.is_running and pod not in found)
+    return (*stray_pod_findings(strays), *doubts)
