@@ -81,7 +81,8 @@ def _arrange_without_picture(scene: Scene, body: Box) -> list[tuple[PanelPainter
         return [(paint_membership_panel, body)]
     spare = rest.height - diagnosis_panel_height(scene, rest.width)
     diagnosis, events = rest.split_bottom(spare if spare >= _EVENTS_ROWS else 0)
-    panels = [(paint_membership_panel, membership), (paint_diagnosis_panel, diagnosis)]
+    panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
+    panels.append((paint_diagnosis_panel, diagnosis))
     if events.height and scene.view.observed.links and events.width >= 2 * _LINKS_WIDTH:
         links, events = events.split_left(events.width // 2)
         panels.append((paint_links_panel, links))
