@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 ROUNDS = {
     "redis": ("kill", "maxmemory,link"),
+    "etcd": ("kill,kill", "split"),
 }
 """The faults of each round, by system."""
 

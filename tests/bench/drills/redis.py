@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import cache
 from typing import Final
 
 from tests.bench.drills.faults import Fault
@@ -12,7 +13,7 @@ from tests.bench.drills.rig import RigError, in_parallel, until
 from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
 
 PORT: Final = 6379
-TAGS: Final = {"0-5460": "b", "5461-10922": "c", "10923-16383": "a"}
+TAGS: Final = ("b", "c", "a")
 """A hash tag in each range of slots."""
 _VALUE: Final = "x" * 5_000
 """A value that is larger than a disk block, so that a full disk rejects the first write."""
@@ -31,6 +32,7 @@ repl-diskless-sync-delay 0
 """
 
 
+@cache
 def _program(suffix: str, directory: str | None = None) -> str | None:
     names = (f"valkey-{suffix}", f"redis-{suffix}")
     return next(filter(None, (shutil.which(name, path=directory) for name in names)), None)
@@ -62,8 +64,7 @@ class Drill(System):
         options = ("--cluster-replicas", "1", "--cluster-yes")
         self.rig.run([self._path("cli"), "--cluster", "create", *addresses, *options])
         until(self.is_whole, "the replicas")
-        commands = "".join(f"SET {{{tag}}}{n} {n}\n" for tag in TAGS.values() for n in range(100))
-        self.rig.run([self._path("cli"), "-c", "-h", self.rig.host(1)], stdin=commands)
+        self._batch(1, [f"SET {{{tag}}}{n} {n}" for tag in TAGS for n in range(100)])
 
     def start(self, node: int) -> None:
         file = self.rig.home(node) / "redis.conf"
@@ -78,19 +79,20 @@ class Drill(System):
         return self.rig.host(node)
 
     def requests(self, node: int) -> list[Request]:
-        def send(request: Request) -> Request:
-            key = f"{{{TAGS[request.subject]}}}"
-            is_read = request.operation == "read"
-            words = ("GET", f"{key}7") if is_read else ("SET", f"{key}through-{node}", _VALUE)
+        def send(operation: str) -> Request:
+            """Send one command for each range, with one client to save CPU time."""
+            command, expected = ("GET {%s}7", "7")
+            if operation == "write":
+                command, expected = f"SET {{%s}}through-{node} {_VALUE}", "OK"
             try:
-                reply = self._say(node, "-c", *words, timeout_s=3)
+                output = self._batch(node, [command % tag for tag in TAGS], timeout_s=4)
             except RigError as error:
-                return request._replace(error=str(error).rpartition(": ")[2])
-            is_right = reply == ("7" if is_read else "OK")
-            return request if is_right else request._replace(error=reply or "the key is missing")
+                return Request(operation, "all ranges", str(error).rpartition(": ")[2])
+            replies = [line for line in output.splitlines() if not line.startswith("-> Redirected")]
+            error = "" if replies == [expected] * len(TAGS) else f"the replies are {replies}"
+            return Request(operation, "all ranges", error)
 
-        planned = [Request(operation, slots) for operation in ("read", "write") for slots in TAGS]
-        return list(in_parallel(send, planned).values())
+        return list(in_parallel(send, ("read", "write")).values())
 
     def switches(self) -> Mapping[str, Switch]:
         def setting(name: str, on: str, off: str) -> Switch:
@@ -111,13 +113,15 @@ class Drill(System):
 
     def is_whole(self) -> bool:
         for node in self.rig.nodes:
-            table = self._table(node)
+            lines = self._batch(
+                node, ["CLUSTER NODES", "INFO replication", "CLUSTER INFO"]
+            ).splitlines()
+            table = [line.split() for line in lines if "@" in line]
             flags = sorted(row[2].removeprefix("myself,") for row in table)
             if flags != ["master"] * 3 + ["slave"] * 3 or any(r[7] != "connected" for r in table):
                 return False
-            info = self._info(node)
-            is_linked = info.get("master_link_status") == "up" or info["connected_slaves"] == "1"
-            if not is_linked or "cluster_state:ok" not in self._say(node, "CLUSTER", "INFO"):
+            is_linked = "master_link_status:up" in lines or "connected_slaves:1" in lines
+            if not is_linked or "cluster_state:ok" not in lines:
                 return False
         return True
 
@@ -158,9 +162,14 @@ class Drill(System):
             raise RigError(f"{self.server} contains no redis-{suffix} or valkey-{suffix}")
         return path
 
-    def _say(self, node: int, *words: str, timeout_s: float = 20) -> str:
+    def _say(self, node: int, *words: str) -> str:
         command = [self._path("cli"), "-e", "-h", self.rig.host(node), *words]
-        return self.rig.run(command, timeout_s=timeout_s).strip()
+        return self.rig.run(command, timeout_s=20).strip()
+
+    def _batch(self, node: int, commands: Sequence[str], timeout_s: float = 20) -> str:
+        """Send commands through a node, following redirections, and return all replies."""
+        client = [self._path("cli"), "-c", "-h", self.rig.host(node)]
+        return self.rig.run(client, stdin="\n".join(commands) + "\n", timeout_s=timeout_s)
 
     def _info(self, node: int) -> dict[str, str]:
         return dict(line.partition(":")[::2] for line in self._say(node, "INFO").splitlines())

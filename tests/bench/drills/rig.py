@@ -55,6 +55,7 @@ def run_isolated(command: Command) -> int:
     # The shell is process 1 of the namespace, and reaps the orphans of killed servers.
     shell = ("sh", "-c", '"$@"; exit $?', "sh")
     environment = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)  # Every `status` would compile the project.
     with subprocess.Popen(
         [*_UNSHARE, *shell, *command],
         stdin=subprocess.DEVNULL,
@@ -96,6 +97,7 @@ class Rig:
         self.nodes = tuple(range(1, count + 1))
         self.paused: set[int] = set()
         self._disk_mb = disk_mb
+        self._filtered: set[int] = set()
         self._processes: dict[int, subprocess.Popen[bytes]] = {}
         self.run(["mount", "-t", "tmpfs", "drill", "/run"])
         WORK.mkdir()
@@ -214,12 +216,13 @@ class Rig:
             rule = f"ip saddr {{ {', '.join(map(self.host, peers))} }} drop"
             table = f"table ip drill {{\nchain input {{\ntype filter hook input priority 0\n{rule}\n}}\n}}\n"
             for node in nodes:
+                self._filtered.add(node)
                 self.run(["nft", "-f", "-"], on=node, stdin=table)
 
     def unblock(self) -> None:
         """Restore all links."""
-        for node in self.nodes:
-            self.run(["nft", "flush", "ruleset"], on=node)
+        while self._filtered:
+            self.run(["nft", "flush", "ruleset"], on=self._filtered.pop())
 
     def empty_disk(self, node: int) -> None:
         """Kill a node's server, and delete all of its data."""

@@ -1,0 +1,171 @@
+"""The drill for etcd: three voting members."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
+
+from tests.bench.drills.faults import Fault
+from tests.bench.drills.rig import Rig, RigError, in_parallel, until
+from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
+
+_VALUE: Final = "x" * 20_000
+"""A value that makes the database file grow, so that a full disk takes effect."""
+
+
+class Drill(System):
+    detection_s = 7.0
+    recovery_s = 60.0
+    settings = (
+        "etcdctl sends a put and a linearizable get to one member at a time, with a timeout of 4 s. "
+        "The election timeout is the default of 1 s."
+    )
+
+    def __init__(self, rig: Rig, server: str | None) -> None:
+        super().__init__(rig, server)
+        self._options: dict[int, Sequence[str]] = {}
+        """The additional command-line options of each member."""
+
+    @classmethod
+    def is_installed(cls) -> bool:
+        return bool(shutil.which("etcd") and shutil.which("etcdctl"))
+
+    def version(self) -> str:
+        return f"etcd {self._json(1, 'endpoint', 'status')[0]['Status']['version']}"
+
+    def create(self) -> None:
+        self._options.clear()
+        for node in self.rig.nodes:
+            self.start(node)
+        until(lambda: self._etcdctl(1, "put", "constant", "7"), "the first write")
+
+    def start(self, node: int) -> None:
+        client, peer = f"http://{self.rig.host(node)}:2379", self._peer_url(node)
+        members = ",".join(f"n{each}={self._peer_url(each)}" for each in self.rig.nodes)
+        command = [
+            self._path("etcd"), f"--name=n{node}", f"--data-dir={self.rig.disk(node)}/data",
+            f"--listen-client-urls={client}", f"--advertise-client-urls={client}",
+            f"--listen-peer-urls={peer}", f"--initial-advertise-peer-urls={peer}",
+            f"--initial-cluster={members}", "--auto-compaction-mode=revision",
+            "--auto-compaction-retention=100", *self._options.get(node, ()),
+        ]  # fmt: skip
+        self.rig.spawn(node, command)
+
+    def address(self, nodes: Sequence[int]) -> str:
+        return "etcd://" + ",".join(f"{self.rig.host(node)}:2379" for node in nodes)
+
+    def name(self, node: int) -> str:
+        return f"n{node}"
+
+    def requests(self, node: int) -> list[Request]:
+        def send(operation: str) -> Request:
+            is_read = operation == "read"
+            words = ("get", "constant") if is_read else ("put", f"through-{node}", _VALUE)
+            try:
+                reply = self._etcdctl(node, *words).split()
+            except RigError as error:
+                return Request(operation, "the keyspace", str(error).rpartition("Error: ")[2])
+            is_right = reply == (["constant", "7"] if is_read else ["OK"])
+            return Request(operation, "the keyspace", "" if is_right else f"the reply is {reply}")
+
+        return list(in_parallel(send, ("read", "write")).values())
+
+    def switches(self) -> Mapping[str, Switch]:
+        def restart(node: int, *options: str) -> None:
+            self._options[node] = options
+            self.start(node)
+            until(lambda: self._etcdctl(node, "get", "constant"), f"n{node} to restart", 20)
+
+        return {
+            "quota": Switch(lambda node: restart(node, "--quota-backend-bytes=1"), self.rig.kill),
+            "move-leader": Switch(self._move_leader, lambda _: None),
+        }
+
+    def is_whole(self) -> bool:
+        members = self._json(1, "member", "list")["members"]
+        statuses = [self._json(n, "endpoint", "status")[0]["Status"] for n in self.rig.nodes]
+        return (
+            sorted(member.get("name", "") for member in members) == ["n1", "n2", "n3"]
+            and len({status.get("leader") for status in statuses}) == 1
+            and not any(status.get("errors") for status in statuses)
+        )
+
+    def is_readable(self, node: int) -> bool:
+        """Return whether a member serves clients. A starting member first waits for a quorum."""
+        try:
+            self._etcdctl(node, "get", "constant", "--consistency=s")
+        except RigError:
+            return False
+        return True
+
+    def repair(self, faults: Sequence[Fault]) -> None:
+        self._options.clear()
+        emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
+        if len(emptied) > 1:
+            raise BeyondRepairError("most members lost their disks")
+        members = [node for node in self.rig.nodes if node not in emptied]
+        for node in emptied:
+            self.rig.empty_disk(node)
+        for node in set(members) - set(self.rig.running()):
+            self.start(node)
+        until(lambda: self._etcdctl(members[0], "alarm", "disarm") is not None, "a quorum", 60)
+        for node in emptied:
+            self._replace(node, members[0])
+
+    def _replace(self, node: int, member: int) -> None:
+        """Remove a member that has lost its data, and add it again under a new ID."""
+
+        def entry() -> str | None:
+            members = self._json(member, "member", "list")["members"]
+            return next((f"{m['ID']:x}" for m in members if url in m["peerURLs"]), None)
+
+        def change(*words: str, is_listed: bool) -> None:
+            """Repeat a change, which etcd rejects until its members have been connected for 5 s."""
+            until(
+                lambda: bool(entry()) == is_listed or self._etcdctl(member, "member", *words),
+                f"member {words[0]}",
+                60,
+            )
+
+        url = self._peer_url(node)
+        change("remove", entry() or "", is_listed=False)
+        change("add", f"n{node}", f"--peer-urls={url}", is_listed=True)
+        self._options[node] = ("--initial-cluster-state=existing",)
+
+        def has_joined() -> bool:
+            if node not in self.rig.running():  # It exits if a peer hasn't applied the change yet.
+                self.start(node)
+            return self.is_readable(node)
+
+        until(has_joined, f"n{node} to join", 60)
+        del self._options[node]
+
+    def _move_leader(self, node: int) -> None:
+        def is_leader() -> bool:
+            status = self._json(node, "endpoint", "status")[0]["Status"]
+            own = status["header"]["member_id"]
+            if status.get("leader") != own:
+                endpoints = self.address(self.rig.nodes).removeprefix("etcd://")
+                command = [self._path("etcdctl"), f"--endpoints={endpoints}", "move-leader"]
+                self.rig.run([*command, f"{own:x}"])
+            return status.get("leader") == own
+
+        until(is_leader, f"n{node} to lead", 30)
+
+    def _peer_url(self, node: int) -> str:
+        return f"http://{self.rig.host(node)}:2380"
+
+    def _path(self, program: str) -> str:
+        path = shutil.which(program, path=self.server)
+        if path is None:
+            raise RigError(f"{self.server} contains no {program}")
+        return path
+
+    def _etcdctl(self, node: int, *words: str) -> str:
+        options = (f"--endpoints={self.rig.host(node)}:2379", "--command-timeout=4s")
+        return self.rig.run([self._path("etcdctl"), *options, *words], timeout_s=20)
+
+    def _json(self, node: int, *words: str) -> Any:
+        return json.loads(self._etcdctl(node, *words, "--write-out=json"))
