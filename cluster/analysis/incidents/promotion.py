@@ -8,6 +8,7 @@ from cluster.analysis.incidents.model import (
 )
 from cluster.analysis.incidents.update import IncidentUpdate
 from cluster.analysis.incidents.wait_text import name_list
+from cluster.values.members import MemberState, NodeId
 
 
 def update_promotion_stages(update: IncidentUpdate) -> None:
@@ -48,7 +49,15 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
         (successor for successor in successors.values() if successor is not None), None
     )
     if successor is None:
-        update.set_wait_reason("promoted", f"a replica of {subject} to be elected", code="election")
+        if any(_has_live_replica(update, observer) for observer in lagging or leads_by_observer):
+            update.set_wait_reason(
+                "promoted", f"a replica of {subject} to be elected", code="election"
+            )
+        else:  # Only the master itself can serve its partitions again.
+            back = update["back"]
+            update.set_wait_reason(
+                "promoted", back.waiting_on, code=back.wait_code, nodes=back.wait_nodes
+            )
         return
     update.end_stage("promoted", update.fact.at, successor)
     update.begin_stage("covered", update["promoted"].ended, successor)
@@ -62,6 +71,19 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
         )
     else:
         update.end_stage("covered", update.fact.at, update.fact.node)
+
+
+def _has_live_replica(update: IncidentUpdate, observer: NodeId) -> bool:
+    """Return whether a node's table lists a replica of the subject that it doesn't consider dead."""
+    node = update.cluster.node(observer)
+    if node.table is None:
+        return False
+    names = node.table.members
+    led = (
+        owners for owners in set(node.table.owners) if owners and names[owners[0]] == update.subject
+    )
+    opinions = (node.opinions.get(names[index]) for owners in led for index in owners[1:])
+    return any(opinion is None or opinion.state is not MemberState.DEAD for opinion in opinions)
 
 
 def _insert_promotion_stages(update: IncidentUpdate) -> None:
