@@ -20,6 +20,7 @@ RedisErrorCode = Literal[
     "tls-file-missing", "certificate", "tls-handshake", "no-response", "closed", "loading",
     "not-redis", "connect-failed", "other", "sentinel", "replication-master", "replication-replica",
     "cluster-command-rejected", "client-certificate-required", "client-certificate-rejected",
+    "closed-in-handshake",
 ]  # fmt: skip
 """The diagnosis of a failed poll, which is more specific than its kind."""
 
@@ -204,6 +205,13 @@ def classify_error(
         summary = f"{NO_SERVER} {address} (timed out{hint})"
         return RedisError(summary, "timeout" if connected else "unreachable", "no-response")
     if isinstance(error, ConnectionResetError | ConnectionAbortedError | BrokenPipeError):
+        if tls and not connected:  # A full server drops the connection without an error message.
+            hint = (
+                "; it might have reached its client limit (maxclients), so specify another node too, "
+                "or its log might show a TLS error"
+            )
+            summary = f"{address} closed the connection during the TLS handshake"
+            return RedisError(summary, "closed", "closed-in-handshake", hint)
         hint = "; if it requires TLS, use rediss://"
         if tls:  # With TLS 1.3, a reset can arrive before the alert that gives the reason.
             hint = f"; it might require a valid client certificate ({_CERTIFICATE_OPTIONS})"

@@ -56,6 +56,8 @@ def outage_of(endpoint: RedisEndpoint) -> Outage | None:
         return None
     if error.kind == "refused":
         return "refused"
+    if error.subcode == "closed-in-handshake":
+        return "drops"
     if not endpoint.connected:
         return None
     return OUTAGES.get(error.subcode, "lost" if endpoint.reply else None)
@@ -109,7 +111,8 @@ class ReachabilityChecker:
                 continue
             if is_login_rejection(error):
                 findings.append(_login_finding(name, endpoint.address, error))
-            if endpoint.listed or endpoint.connected:
+            is_reached = outage_of(endpoint) == "drops" and not is_translated
+            if endpoint.listed or endpoint.connected or is_reached:
                 continue
             failed_at, heard_at = self._first_failures.get(endpoint, (now, 0))
             heard_at = line.last_pong_us if now - failed_at < LATE_S else heard_at

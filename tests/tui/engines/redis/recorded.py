@@ -61,6 +61,7 @@ def read_case(name: str) -> dict[str, Answers]:
         if section := re.fullmatch(r"\[(?:(\S+)/)?(\d+)\]", line):
             here = found[f"{section[1] or '127.0.0.1'}:{section[2]}"] = Answers()
             here.info = {"run_id": section[2], "cluster_state": "ok", "cmdstat_info": "calls=1"}
+            here.info["redis_version"] = "7.0.15"
         elif line.startswith("info "):
             what, _, value = line[5:].partition(":")
             here.info[what] = value

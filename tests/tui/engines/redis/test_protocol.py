@@ -16,6 +16,7 @@ from typing import cast
 import pytest
 
 from cluster.values.members import Address, NodeId
+from tests.api.certificates import certificate
 from tests.tui.engines.redis.errors import first_error
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import reschedule
@@ -449,3 +450,24 @@ async def test_rejected_password_is_sent_once(monkeypatch: pytest.MonkeyPatch) -
         await adapter.close()
         assert len(server._links) == 1
     assert list(polls[-1].failures.values()) == ["auth"]
+
+
+async def test_member_that_drops_tls_handshakes_is_an_alarm(tmp_path: Path) -> None:
+    """A server at `maxclients` closes a TLS connection before the handshake."""
+    cert, key = certificate(tmp_path)
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
+    context.load_cert_chain(cert, key)
+    script = Scripted()
+    serving = await asyncio.start_server(script._serve, "127.0.0.1", 0, ssl=context)
+    full = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
+    script.port, port = (server.sockets[0].getsockname()[1] for server in (serving, full))
+    script.nodes = OWN.replace("0-16383", "1-16383")
+    script.nodes += f"{B} 127.0.0.1:{port}@1 master - 0 1795389318793 2 connected 0\n"
+    async with serving, full:
+        adapter = open_engine("rediss", f"127.0.0.1:{script.port}?ssl_ca_certs={cert}", None)
+        poll = await adapter.look(100_000)
+        await adapter.close()
+        error = await first_error(f"rediss://127.0.0.1:{port}?ssl_ca_certs={cert}")
+    (finding,) = (*poll.findings, *poll.pending)
+    assert (finding.subcode, finding.nodes) == ("master-drops", (f"r{port}",))
+    assert error.subcode == "closed-in-handshake"

@@ -290,6 +290,17 @@ async def test_password_is_required_and_never_echoed(servers: Servers) -> None:
 
 @real
 @needs_redis
+@pytest.mark.parametrize("user", ["", "default"])
+async def test_password_is_not_sent_to_an_open_node(servers: Servers, user: str) -> None:
+    port = servers.begin()
+    source = ExternalClusterSource(f"redis://{user}:secret@127.0.0.1:{port}")
+    assert any(isinstance(fact.payload, SnapshotTaken) for fact in await source.look())
+    await source.close()
+    assert "cmdstat_auth" not in servers.say(port, "INFO", "commandstats")
+
+
+@real
+@needs_redis
 async def test_user_without_permissions_gets_an_auth_error(servers: Servers) -> None:
     port = servers.begin("user blind on >secret -@all +ping")
     error = await first_error(f"redis://blind:secret@127.0.0.1:{port}")

@@ -48,6 +48,8 @@ def refusal_finding(
 
 
 SCRIPT_ENDS: Final = "Clients resume when the script ends"
+CHECK_BUS: Final = "test the cluster bus port between the nodes, and check their load"
+"""The next step if running nodes don't hear from each other, which doesn't show the cause."""
 
 
 def diagnose_address_reuse(
@@ -190,7 +192,8 @@ def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
     started next.
     """
     stuck = _hung_nodes_with_data(poll, masters)
-    runs = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)]
+    cut_off = [m.id for m in masters if poll.is_cut_off(m.id)]
+    runs = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)] + cut_off
     ended = [m for m in masters if poll.outages.get(m.id) != "hung" and m.id not in runs]
     steps = [
         Step("kill-script", f"{kill} on {joined(busy)}", kill)
@@ -199,6 +202,8 @@ def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
     ]
     if any(map(poll.is_loading, runs)):
         steps.append(Step("wait", "wait until loading finishes"))
+    if cut_off:
+        steps.append(Step("check-bus", CHECK_BUS, "test the cluster bus port"))
     if stuck:
         whose = "its" if len(stuck) == 1 else "their"
         resume = f"resume {joined(poll.names_of(stuck))}"

@@ -17,10 +17,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from cluster.values.observed import SkippedCheck
 from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
 from tui.engines.redis.health.combiner import ReplyCombiner
+from tui.engines.redis.health.evidence import collect_evidence, unknown_margins
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
 from tui.engines.redis.health.migrations import MigrationTracker
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
@@ -30,7 +33,7 @@ from tui.engines.redis.health.rejections import (
     WriteErrorTracker,
     check_paused_writes,
 )
-from tui.engines.redis.health.replicas import check_replicas
+from tui.engines.redis.health.replicas import check_replicas, check_storage
 from tui.engines.redis.health.resync import ResyncLoopTracker
 from tui.engines.redis.replies import may_be_write_paused
 from tui.engines.redis.slots import Outage, PollResult, RedisNodeAnswers
@@ -52,6 +55,17 @@ class RedisHealthChecker:
         self._losses = KeyLossTracker()
         self._migrations = MigrationTracker()
         self._resync_loops = ResyncLoopTracker()
+        self.evidence: Evidence | None = None
+        """The facts that the last poll verified."""
+        self.unknown: tuple[SkippedCheck, ...] = ()
+        """The requirements that the last poll couldn't determine."""
+
+    @property
+    def pending(self) -> tuple[Finding, ...]:
+        """The problems that are too recent to report. A notice already reports an idle migration."""
+        return tuple(
+            f for f in self._findings.pending if (f.code, f.subcode) != ("move-stuck", "idle")
+        )
 
     def check(
         self,
@@ -69,6 +83,7 @@ class RedisHealthChecker:
         `extra_findings` lists rejected queries whose cause isn't visible in the replies.
         """
         if not answers:
+            self.evidence, self.unknown = None, ()
             return (), False
         case = self._combiner.combine(answers, names, former_masters, at, outages or {})
         first_poll_at = self._findings.began or at
@@ -78,9 +93,11 @@ class RedisHealthChecker:
             *check_two_clusters(case), *check_disputed_slots(case), *self._writes.check(case),
             *check_paused_writes(case), *self._losses.check(case, first_poll_at),
             *self._migrations.check(case, first_poll_at), *self._resync_loops.check(case),
-            *check_replicas(case, self._resync_loops.looping),
+            *check_replicas(case, self._resync_loops.looping), *check_storage(case),
         ]  # fmt: skip
         findings, unsettled = self._findings.update(candidates, at)
+        self.evidence = collect_evidence(case, (candidate.finding for candidate in candidates))
+        self.unknown = tuple(unknown_margins(case))
         unsettled = unsettled or (at - first_poll_at < COUNTED_US and self._has_rejected(case))
         return mark_clients_served(findings, candidates), unsettled
 

@@ -1,5 +1,6 @@
 """Detects slot migrations. Resharding opens one slot at a time on both nodes, and moves keys
-continuously. Valkey's atomic migration opens no slot, and shows only in its buffer sizes.
+continuously. An atomic migration opens no slot. Valkey shows it in its buffer sizes, and Redis 8.4
+and later count it in `CLUSTER INFO`.
 """
 
 from __future__ import annotations
@@ -18,6 +19,9 @@ from tui.view.format import joined
 
 PACE_UNKNOWN_US: Final = 60_000_000
 """How long a slot may be migrating if its master doesn't report MIGRATE calls."""
+_ATOMIC_FIELDS: Final = (
+    "mem_cluster_slot_export", "mem_cluster_slot_import", "cluster_slot_migration_active_tasks",
+)  # fmt: skip
 
 
 class MigrationTracker:
@@ -34,17 +38,7 @@ class MigrationTracker:
             count = number(stats.removeprefix("calls=").partition(",")[0])
             if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
                 self._migrate_calls[id_] = count, poll.at
-        giving, taking = (
-            [id_ for id_, answer in poll.answers.items() if number(answer.info.get(buffer, ""))]
-            for buffer in ("mem_cluster_slot_export", "mem_cluster_slot_import")
-        )
-        if giving and taking:
-            names = poll.names_of(giving), poll.names_of(taking)
-            impact = f"Slots are migrating from {joined(names[0])} to {joined(names[1])}"
-            nodes = (*names[0], *names[1])
-            yield CandidateFinding(
-                Finding("slots-moving", impact, "", nodes, alarm=False, subcode="atomic")
-            )
+        yield from _check_atomic_migrations(poll)
         ends: dict[tuple[str, str], dict[int, set[str]]] = {}
         for answer in poll.answers.values():
             for slot, direction, peer in answer.own.open:
@@ -73,7 +67,7 @@ class MigrationTracker:
                 f"{slots_and_verb(ranges, 'is', 'are')} stuck in migration",
                 f"no keys are moving from {names[0]} to {names[1]}",
                 names,
-                next_step=f"run {_repair_command(poll)}",
+                next_step=_repair_step(poll),
                 short_cause="no keys are moving",
                 subcode="half-open" if half else "idle",
             )
@@ -98,12 +92,31 @@ class MigrationTracker:
                 yield CandidateFinding(finding)
 
 
-def _repair_command(poll: PollResult) -> str:
-    """Return the `redis-cli --cluster fix` command to recommend.
+def _check_atomic_migrations(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report the masters of atomic migrations, with the direction if both ends show it."""
+    masters = {id_: answer.info for id_, answer in poll.answers.items() if not answer.own.master}
+    giving, taking, active = (
+        poll.names_of(id_ for id_, info in masters.items() if number(info.get(field, "")))
+        for field in _ATOMIC_FIELDS
+    )
+    if nodes := tuple(dict.fromkeys((*giving, *taking, *active))):
+        where = f"{'between' if len(nodes) > 1 else 'on'} {joined(nodes)}"
+        if giving and taking:
+            where = f"from {joined(giving)} to {joined(taking)}"
+        impact = f"Slots are migrating {where}"
+        yield CandidateFinding(
+            Finding("slots-moving", impact, "", nodes, alarm=False, subcode="atomic")
+        )
 
-    The command uses the address of a node that knows all masters. If it ran against any other node,
-    it would delete keys.
+
+def _repair_step(poll: PollResult) -> str:
+    """Return the advice to run `redis-cli --cluster fix`, or the reason not to run it yet.
+
+    The command reassigns the slots of any master that it can't see, which then deletes its keys. It
+    must therefore reach all masters, and start from a node that knows them all.
     """
+    if absent := poll.names_of(m.id for m in poll.masters if m.id not in poll.answers):
+        return f"reach {joined(absent)} first, because redis-cli --cluster fix could delete keys"
     knowing = [a.id for a in poll.answers.values() if not lacking_slots(poll, a)]
     addresses = [poll.addresses[id_] for id_ in knowing if id_ in poll.addresses]
-    return f"redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"
+    return f"run redis-cli --cluster fix {min(addresses, default='HOST:PORT')}"

@@ -13,6 +13,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.advice import (
+    CHECK_BUS,
     SCRIPT_ENDS,
     Step,
     attach_recovery_steps,
@@ -25,9 +26,9 @@ from tui.engines.redis.health.ownership import check_incomplete_slot_tables, lac
 from tui.engines.redis.replies import NodesLine, SlotRange
 from tui.engines.redis.slots import (
     BUSY_OUTAGES,
-    CHECK_ANNOUNCED_PORT,
     FULL,
     LASTS_US,
+    OUTAGE_STEPS,
     OUTAGE_TEXT,
     SILENT_OUTAGES,
     Outage,
@@ -120,7 +121,7 @@ def _diagnose_rejecting_master(poll: PollResult, answer: RedisNodeAnswers) -> Fi
     successor = {poll.slots.owner[first] for first, _ in answer.own.slots} - {answer.id, ""}
     leads = f", and {joined(poll.names_of(successor))} took over its slots" if successor else ""
     cause = "it cannot reach a majority of masters"
-    return refusal_finding("minority-master", f"{cause}{leads}", cause)
+    return refusal_finding("minority-master", f"{cause}{leads}", cause, CHECK_BUS)
 
 
 def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -161,7 +162,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         orphans = [
             m
             for m in silent
-            if not _can_elect(poll) or not any(_is_electable(poll, r) for r in poll.replicas(m.id))
+            if not _can_elect(poll) or not any(is_electable(poll, r) for r in poll.replicas(m.id))
         ]
         start = tuple(poll.names_of(master.id for master in orphans))
         outlook = (
@@ -172,7 +173,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         outlook = SCRIPT_ENDS if outage in BUSY_OUTAGES else outlook
         finding = Finding(
             "queries-refused", impact, cause, tuple(names), must_start=start, outlook=outlook,
-            next_step=CHECK_ANNOUNCED_PORT if outage == "wrong-address" else "",
+            next_step=OUTAGE_STEPS.get(outage, ""),
             short_cause=short, subcode=f"master-{outage}",
         )  # fmt: skip
         finding = attach_recovery_steps(finding, recovery_steps(poll, orphans))
@@ -191,7 +192,7 @@ def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Fin
         return refusal_finding("not-created", "no slot has a master yet", next_step=step)
     if unassigned:
         has, them = ("has", "it") if is_one_slot(unassigned) else ("have", "them")
-        step = f"CLUSTER MEET the node that owned {them} if it is running, otherwise ADDSLOTS"
+        step = f"CLUSTER MEET the node that owned {them}; use ADDSLOTS only if its data is lost"
         return refusal_finding(
             "unowned-slots", f"{slots_text(unassigned)} {has} no owner", next_step=step
         )
@@ -201,17 +202,21 @@ def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Fin
             "rejoin-delay", "the masters wait a few seconds before they serve again"
         )
     if reached < 2:
-        return refusal_finding("masters-isolated", "no master can reach another master")
-    return refusal_finding(
-        "no-majority", f"only {reached} of {len(poll.masters)} masters can reach each other"
-    )
+        cause = "no master can reach another master"
+        return refusal_finding("masters-isolated", cause, next_step=CHECK_BUS)
+    cause = f"only {reached} of {len(poll.masters)} masters can reach each other"
+    return refusal_finding("no-majority", cause, next_step=CHECK_BUS)
+
+
+def voting_masters(poll: PollResult) -> list[str]:
+    """Return the IDs of the masters that can vote in an election."""
+    silent = {id_ for id_, outage in poll.outages.items() if outage in SILENT_OUTAGES}
+    return [m.id for m in poll.masters if not poll.is_dead(m.id) and m.id not in silent]
 
 
 def _can_elect(poll: PollResult) -> bool:
     """Return whether enough masters remain to elect a replica."""
-    silent = {id_ for id_, outage in poll.outages.items() if outage in SILENT_OUTAGES}
-    voting = sum(not poll.is_dead(m.id) and m.id not in silent for m in poll.masters)
-    return 2 * voting > len(poll.masters)
+    return 2 * len(voting_masters(poll)) > len(poll.masters)
 
 
 def _masters_down_finding(
@@ -249,7 +254,7 @@ def _diagnose_down_masters(
     clauses = describe_down_nodes(poll, [m.id for m in unavailable])
     over = f" {slots_text(ranges)}" if ranges else ""
     successors = {
-        m.id: [r for r in poll.replicas(m.id) if _is_electable(poll, r)] for m in unavailable
+        m.id: [r for r in poll.replicas(m.id) if is_electable(poll, r)] for m in unavailable
     }
     orphans = [m for m in unavailable if not successors[m.id]]
     if not _can_elect(poll) and len(orphans) < len(unavailable):
@@ -261,12 +266,13 @@ def _diagnose_down_masters(
         able = poll.names_of(r.id for item in successors.values() for r in item)
         subcode, prospect = "failover-expected", f"{joined(able)} can take over{over}"
     finding = refusal_finding(subcode, ", ".join((*clauses, prospect)), clauses[0])
-    start = tuple(poll.names_of(m.id for m in orphans))
+    start = tuple(poll.names_of(m.id for m in orphans if not poll.is_cut_off(m.id)))
     return replace(finding, must_start=start), recovery_steps(poll, orphans)
 
 
-_DOWN_TEXT: Final[dict[Outage, str]] = {
+_DOWN_TEXT: Final[dict[str, str]] = {
     "refused": "dead",
+    "cut-off": "running but marked as failed",
     "hung": "paused or hung",
     "busy-script": "busy with a script",
     "loading": "loading data from disk",
@@ -275,9 +281,10 @@ _DOWN_TEXT: Final[dict[Outage, str]] = {
 
 def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
     """Describe nodes that are down, with one clause for each state."""
-    states: dict[Outage, list[str]] = {state: [] for state in _DOWN_TEXT}
+    states: dict[str, list[str]] = {state: [] for state in _DOWN_TEXT}
     for id_ in ids:
         outage = "busy-script" if poll.is_busy(id_) else poll.outages.get(id_, "refused")
+        outage = "cut-off" if poll.is_cut_off(id_) else outage
         states[outage if outage in states else "refused"].append(id_)
     return [
         f"{with_verb(poll.names_of(group), 'is', 'are')} {_DOWN_TEXT[state]}"
@@ -286,14 +293,16 @@ def describe_down_nodes(poll: PollResult, ids: Iterable[str]) -> list[str]:
     ]
 
 
-def _is_electable(poll: PollResult, replica: NodesLine) -> bool:
+def is_electable(poll: PollResult, replica: NodesLine) -> bool:
     """Return whether Redis can elect this replica.
 
     Redis doesn't elect a replica that has `nofailover` or has never synced, or one that is too far
     behind. That limit is a setting, so a replica that hasn't been elected within `ELECTED_US` is
     assumed to be ineligible.
     """
-    if poll.is_dead(replica.id) or replica.id in poll.outages or "nofailover" in replica.flags:
+    own = poll.answers[replica.id].own if replica.id in poll.answers else replica
+    flags = replica.flags | own.flags
+    if poll.is_dead(replica.id) or replica.id in poll.outages or "nofailover" in flags:
         return False
     master = poll.lines.get(replica.master)
     if master is not None and 0 < master.last_pong_us < poll.at - ELECTED_US:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
 from cluster.values.findings import Finding
@@ -11,8 +11,8 @@ from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.queries import describe_down_nodes
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import (
-    CHECK_ANNOUNCED_PORT,
     LASTS_US,
+    OUTAGE_STEPS,
     OUTAGE_TEXT,
     PollResult,
     RedisNodeAnswers,
@@ -22,6 +22,12 @@ from tui.view.format import joined, with_verb
 
 LINK_DOWN_S: Final = 5
 """A replica that has been disconnected for longer than this no longer counts as a copy."""
+_DISK_ERRORS: Final = {
+    "aof_last_write_status": ("write its append-only file", "BGREWRITEAOF"),
+    "aof_last_bgrewrite_status": ("rewrite its append-only file", "BGREWRITEAOF"),
+    "rdb_last_bgsave_status": ("save to disk", "BGSAVE"),
+}
+"""For each `INFO` field that reports a disk error, the failed action and the command to repeat it."""
 
 
 def is_link_down(answer: RedisNodeAnswers) -> bool | None:
@@ -40,6 +46,40 @@ def is_link_down(answer: RedisNodeAnswers) -> bool | None:
     if since.isdigit():
         return number(since) >= LINK_DOWN_S or None
     return True if number(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
+
+
+def is_replica_paused(info: Mapping[str, str]) -> bool:
+    """Return whether `CLIENT PAUSE` keeps a replica from applying its master's writes.
+
+    Redis doesn't report the pause. It shows as received data that a blocked client hasn't applied.
+    """
+    if "paused_actions" in info:
+        return info["paused_actions"] != "none"
+    received, applied = (number(info.get(f"slave_{n}repl_offset", "")) for n in ("read_", ""))
+    is_blocked = "cmdstat_client|pause" in info and number(info.get("blocked_clients", "")) > 0
+    return is_blocked and received > applied
+
+
+def check_storage(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report nodes that can't store their data, unless `WriteErrorTracker` reports the error."""
+    for id_, answer in poll.answers.items():
+        name, info = poll.name(id_), answer.info
+        for field, (action, command) in _DISK_ERRORS.items():
+            is_reported = answer.own.slots and field != "aof_last_bgrewrite_status"
+            is_unused = field.startswith("aof_") and info.get("aof_enabled") == "0"
+            if info.get(field, "ok") != "ok" and not is_reported and not is_unused:
+                finding = Finding(
+                    "copies-missing", f"{name} cannot {action}", f"{field} is {info[field][:20]}", (name,),
+                    next_step=f"fix the error in its log, and then run {command}", subcode="disk-error",
+                )  # fmt: skip
+                yield CandidateFinding(finding)
+                break
+        if answer.own.master and is_replica_paused(info):
+            finding = Finding(
+                "copies-missing", f"{name} doesn't apply its master's writes", "its clients are paused",
+                (name,), next_step="run CLIENT UNPAUSE there", subcode="replica-client-pause",
+            )  # fmt: skip
+            yield CandidateFinding(finding, LASTS_US // 2)
 
 
 def _is_listed_by_master(poll: PollResult, master: str, replica: NodesLine) -> bool:
@@ -196,7 +236,9 @@ def check_replicas(
         if left == 1 and not stalled and not dead_masters:
             causes.append(f"{name} has no other replica")
         nodes = (name, *poll.names_of([*stalled, *dead, *ended, *dead_masters]))
-        step = CHECK_ANNOUNCED_PORT if "wrong-address" in ended.values() else ""
+        step = next(
+            (OUTAGE_STEPS[outage] for outage in ended.values() if outage in OUTAGE_STEPS), ""
+        )
         finding = Finding(
             "copies-missing", impact, ", ".join(causes), nodes,
             next_step=step, short_cause=short or causes[0], subcode=subcodes[0],

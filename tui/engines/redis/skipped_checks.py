@@ -8,7 +8,8 @@ from typing import Final
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.engines.redis.replies import PAUSE_PROBE
+from tui.engines.redis.client import RedisServer
+from tui.engines.redis.replies import PAUSE_PROBE, number
 
 _FROM_INFO: Final = "writes, keys and replication"
 _UNREAD_REASONS: Final = {
@@ -16,20 +17,39 @@ _UNREAD_REASONS: Final = {
     "login-rejected": "login rejected",
 }
 """The reason to display for each subcode of a finding about nodes that can't be polled."""
+_MAJOR_VERSIONS: Final[dict[str, tuple[int, ...]]] = {
+    "valkey": (7, 8, 9), "dragonfly": (), "kvrocks": (), "garnet": (), "redis": (6, 7, 8),
+}  # fmt: skip
+"""The known versions of each product. The other products also report a Redis version."""
+
+
+def _unknown_version(info: Mapping[str, str]) -> str:
+    """Return the reason why a server's version isn't known, or an empty string if it is."""
+    for product, majors in _MAJOR_VERSIONS.items():
+        if version := info.get(f"{product}_version"):
+            is_known = number(version.partition(".")[0]) in majors
+            return "" if is_known else f"{product.title()} {version[:20]} is an unknown version"
+    return "the server reports no version"
 
 
 def skipped_checks(
-    infos: Mapping[NodeId, Mapping[str, str]], findings: Iterable[Finding]
+    servers: Mapping[NodeId, RedisServer], findings: Iterable[Finding]
 ) -> Iterator[SkippedCheck]:
     """Yield each check that couldn't be performed, with the reason and the affected nodes.
 
-    `infos` contains the `INFO` fields of each responding node.
+    `servers` contains the responding nodes. Only those that report a view get `CLUSTER INFO`.
     """
     gaps: dict[tuple[str, str], list[NodeId]] = {}
-    for name, info in infos.items():
+    for name, server in servers.items():
+        info = server.info
         if "run_id" not in info:
             gaps.setdefault((_FROM_INFO, "INFO is not permitted"), []).append(name)
-        if "cluster_state" not in info:
+        elif version := _unknown_version(info):
+            gaps.setdefault(("the meaning of the replies", version), []).append(name)
+        if server.unknown_entry:
+            reason = f"CLUSTER NODES has an unknown entry ({server.unknown_entry})"
+            gaps.setdefault(("the member list", reason), []).append(name)
+        if server.lines and "cluster_state" not in info:
             gaps.setdefault(("the cluster state", "CLUSTER INFO is not permitted"), []).append(name)
         if info.get(PAUSE_PROBE) == "denied":
             gaps.setdefault(("write pauses", "PFCOUNT is not permitted"), []).append(name)

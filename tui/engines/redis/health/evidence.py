@@ -1,0 +1,98 @@
+"""States which nodes each range of slots, the elections and the running operations depend on."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from cluster.values.evidence import Evidence, Requirement
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState
+from cluster.values.observed import SkippedCheck
+from tui.engines.checks import quorum_size
+from tui.engines.redis.health.queries import is_electable, voting_masters
+from tui.engines.redis.health.rejections import MIN_REPLICAS, write_error_and_cause
+from tui.engines.redis.health.replicas import is_link_down, is_replica_paused
+from tui.engines.redis.replies import NodesLine, number
+from tui.engines.redis.slots import PollResult, slots_text
+from tui.view.format import joined
+
+_GOOD_REPLICAS = "min_slaves_good_slaves"
+"""The `INFO` field that exists only if `min-replicas-to-write` is set."""
+
+
+def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
+    """Return the members and the requirements. `findings` includes the running migrations."""
+    replicas: dict[str, list[NodesLine]] = {}
+    for line in poll.lines.values():
+        replicas.setdefault(line.master, []).append(line)
+    masters = sorted(poll.masters, key=lambda master: master.slots)
+    voters = tuple(poll.names_of(voting_masters(poll)))
+    requirements = [
+        *(r for m in masters for r in _shard_requirements(poll, m, replicas.get(m.id, ()))),
+        Requirement("quorum", "the majority of masters", voters, quorum_size(len(masters))),
+    ]
+    for nodes in sorted({f.nodes for f in findings if f.code in ("slots-moving", "move-stuck")}):
+        subject = f"the slot migration of {joined(nodes)}"
+        requirements.append(Requirement("operation", subject, nodes, len(nodes)))
+    for id_, answer in sorted(poll.answers.items()):
+        if answer.info.get("master_sync_in_progress") == "1" and answer.own.master:
+            nodes = poll.name(answer.own.master), poll.name(id_)
+            requirements.append(Requirement("operation", f"the full sync of {nodes[1]}", nodes, 2))
+    return Evidence(tuple(poll.names_of(poll.lines)), tuple(requirements))
+
+
+def _shard_requirements(
+    poll: PollResult, master: NodesLine, replicas: Sequence[NodesLine]
+) -> Iterator[Requirement]:
+    """Yield the requirements of one master's slots."""
+    slots, name, info = slots_text(master.slots), poll.name(master.id), poll.info_of(master.id)
+    own = [] if poll.is_dead(master.id) or master.id in poll.outages else [master.id]
+    candidates = [r.id for r in replicas if is_electable(poll, r) and _can_win(poll, r)]
+    yield Requirement("data", slots, tuple(poll.names_of((*own, *candidates))), leader=name)
+    minimum = max(number(info.get(MIN_REPLICAS, "")), 1)
+    others = len(replicas) - 1
+    # The cluster doesn't prefer a candidate that would accept writes.
+    if own and any(_would_reject_writes(poll, id_, minimum > others) for id_ in candidates):
+        yield Requirement("data", f"writes to {slots}", (name,))
+    linked = [r.id for r in replicas if r.id not in poll.outages and not poll.is_dead(r.id)]
+    if _GOOD_REPLICAS in info and min(number(info[_GOOD_REPLICAS]), len(linked)) >= minimum:
+        # A promoted replica that has the same setting needs that many replicas too.
+        writers = own if any(_GOOD_REPLICAS in poll.info_of(id_) for id_ in candidates) else []
+        nodes = tuple(poll.names_of((*writers, *linked)))
+        subject = f"writes to {slots} ({MIN_REPLICAS})"
+        yield Requirement("data", subject, nodes, minimum + len(writers))
+
+
+def _can_win(poll: PollResult, replica: NodesLine) -> bool:
+    """Return whether a replica reaches enough other masters to get the votes of a majority."""
+    view = poll.answers[replica.id].known if replica.id in poll.answers else ()
+    lost = sum(k.state is not MemberState.ALIVE for k in view if k.slots and k.id != replica.master)
+    return not lost or len(poll.masters) - 1 - lost >= quorum_size(len(poll.masters))
+
+
+def _would_reject_writes(poll: PollResult, replica: str, lacks_replicas: bool) -> bool:
+    """Return whether a replica would reject or block writes after its promotion."""
+    info = poll.info_of(replica)
+    if write_error_and_cause(info)[0] in ("MISCONF", "SAVE", "OOM") or is_replica_paused(info):
+        return True
+    return lacks_replicas and _GOOD_REPLICAS in info
+
+
+def unknown_margins(poll: PollResult) -> Iterator[SkippedCheck]:
+    """Yield the requirements that depend on settings that the nodes don't report."""
+    stale = [
+        id_ for id_, answer in poll.answers.items()
+        if answer.own.master in poll.answers and is_link_down(answer) is not False
+        and answer.info.get("master_link_down_since_seconds", "").isdigit()
+    ]  # fmt: skip
+    if stale:
+        reason = "it depends on cluster-replica-validity-factor"
+        yield SkippedCheck("failover", reason, tuple(poll.names_of(stale)))
+    if unread := [
+        id_
+        for id_, answer in poll.answers.items()
+        if number(answer.info.get(_GOOD_REPLICAS, "")) > 1 and MIN_REPLICAS not in answer.info
+    ]:
+        yield SkippedCheck(
+            MIN_REPLICAS, "CONFIG GET is not permitted", tuple(poll.names_of(unread))
+        )
