@@ -195,7 +195,7 @@ class EtcdSession:
             return EtcdError(detail, "auth", "no-permission")
         if "not supported for learner" in text:
             return learner_error(address)
-        if "no leader" in text or "timed out" in text:
+        if any(words in text for words in ("no leader", "leader changed", "timed out")):
             detail = (
                 f"{address} cannot verify passwords now because it has no leader, and it rejects all "
                 "writes"
@@ -314,6 +314,8 @@ class EtcdMember:
         """The ring table for the last leader that the member knew."""
         self.read_task: asyncio.Task[None] | None = None
         """The linearizable read that is in progress."""
+        self.read_error = ""
+        """The reason why the member rejected the last linearizable read, or an empty string."""
         self._read_began = 0
         self._slow_since = 0
         """The start of the current series of slow reads, or 0 if the last read was fast."""
@@ -430,10 +432,13 @@ class EtcdMember:
             async with asyncio.timeout(READ_S):
                 await self._session.request(self.address, RANGE, PROBE_READ)
             self._reads += 1
+            self.read_error = ""
         except TimeoutError:
             pass
         except Exception as error:  # The status request reports a lost connection.
-            refused = isinstance(error, EtcdError)
+            # A read that an election interrupts is repeated in the next poll.
+            refused = isinstance(error, EtcdError) and error.subcode != "no-leader"
+            self.read_error = str(error).removeprefix(f"{self.address} ") if refused else ""
         duration_us = clock.now() - began
         if duration_us >= SLOW_S * 1e6:
             self._slow_since = self._slow_since or began

@@ -80,6 +80,8 @@ class SerfAgent:
         self.gossip_address = Address("")
         """The gossip address that the agent reports for itself."""
         self.encrypted = False
+        self.unknown_part = ""
+        """A description of the first entry of the member list that wasn't understood."""
         self.hosts = frozenset((host_of(address),))
         """The agent's host name and the IP addresses that it resolves to."""
         self._key = key
@@ -113,6 +115,7 @@ class SerfAgent:
             self.gossip_address = own_state.address if own_state else Address("")
             self.encrypted = stats.serf.get("encrypted") == "true"
             self.tags = {printable_name(m.name): m.tags for m in members if m.name}
+            self.unknown_part = next(filter(None, (m.unknown_part for m in members)), "")
             await self._refresh_coordinate(row)
         except SerfProtocolError:
             raise self._wrong_protocol_error() from None

@@ -39,6 +39,7 @@ DEPTH_MAX: Final = 8
 NAME_MAX: Final = 128
 """Serf's limit on the length of a node name."""
 MEMBERS_MAX: Final = 5_000
+PROTOCOL_MAX: Final = 5
 WAITING_MAX: Final = 64
 STATES: Final = {
     "alive": MemberState.ALIVE,
@@ -105,6 +106,16 @@ class SerfMember(Struct, rename="pascal"):
     """The member's IP address, as 4 or 16 bytes."""
     port: int = 0
     tags: dict[str, str] = {}
+    delegate_cur: int = 0
+    """The version of the Serf protocol that the member speaks."""
+
+    @property
+    def unknown_part(self) -> str:
+        """A description of the part of the entry that isn't understood, or an empty string."""
+        if self.status not in STATES or not self.name:
+            return f"a member has the unknown status {self.status[:20]!r}"
+        is_known = self.delegate_cur <= PROTOCOL_MAX
+        return "" if is_known else f"a member uses the unknown protocol {self.delegate_cur}"
 
 
 class SerfMembers(Struct, rename="pascal"):

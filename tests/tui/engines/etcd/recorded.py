@@ -101,9 +101,10 @@ class Recorded:
                 and request.headers.get("Authorization", "") != self.token
             ):
                 return web.json_response({"message": "etcdserver: invalid auth token"}, status=401)
-            if request.path == etcd_member.RANGE:
-                return web.json_response({"header": {}})
             said = self.answers[port].get(request.path)
+            if request.path == etcd_member.RANGE:  # A recording contains only its error message.
+                body = {"message": said} if said else {"header": {}}
+                return web.json_response(body, status=500 if said else 200)
             if said is None:
                 return web.Response(status=404)
             places = re.sub(r"127\.0\.0\.1:(\d+)", lambda m: f"127.0.0.1:{self.port(m[1])}", said)

@@ -18,6 +18,7 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report alarms, which stay active until an operator disarms them."""
     raised = {alarm for member in poll.answers.values() for alarm in member.status.alarms}
     disarm = f"`{poll.etcdctl} alarm disarm`"
+    hashes = f"`{poll.etcdctl} endpoint hashkv --cluster`"
     kinds = {alarm.kind for alarm in raised}
     for kind in sorted(kinds, key=lambda kind: (kind not in ("CORRUPT", "NOSPACE"), kind)):
         ids = [a.member for a in raised if a.kind == kind and a.member in poll.names]
@@ -27,10 +28,11 @@ def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
             subcode, cause, step = _diagnose_no_space(poll, ids or [*poll.answers], disarm)
         elif kind == "CORRUPT" and names:
             subcode, cause = "corrupt", f"the data on {joined(names)} differs from its peers'"
-            step = f"replace {joined(names)}, and then run {disarm}"
+            # etcd takes the leader's data as correct, so it can name the intact members.
+            step = f"compare {hashes}, replace the member that differs from most, and run {disarm}"
         elif kind == "CORRUPT":
             subcode, cause = "corrupt-unknown-member", "etcd found that the members' data differs"
-            step = f"find the damaged member with `{poll.etcdctl} endpoint hashkv --cluster`"
+            step = f"find the damaged member with {hashes}"
         else:
             impact = f"Writes might be rejected (alarm {kind})"
             subcode, cause = "alarm", f"raised by {joined(names)}" if names else ""

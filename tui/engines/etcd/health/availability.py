@@ -23,6 +23,8 @@ BANDS_S: Final = (5, 2, 1, SLOW_S)
 
 
 REFUSED_ALL: Final = "All writes and linearizable reads fail"
+CHECK_PEER_URLS: Final = "look for a firewall, a wrong peer URL or a TLS error in the members' logs"
+"""The next step if running members aren't connected, which doesn't show the cause."""
 
 
 def check_quorum(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -70,7 +72,7 @@ def check_peer_links(poll: PollResult) -> Iterator[CandidateFinding]:
                 names = tuple(poll.names_of((id_, other)))
                 finding = Finding(
                     "links-missing", f"{joined(names)} are not connected", "", names,
-                    next_step="check the firewalls between them", subcode="no-link",
+                    next_step=CHECK_PEER_URLS, subcode="no-link",
                 )  # fmt: skip
                 yield CandidateFinding(finding, SETTLES_US)
 
@@ -188,6 +190,7 @@ def check_cut_off_from_leader(poll: PollResult) -> Iterator[CandidateFinding]:
             short = "it cannot reach a quorum"
             cause = f"{short}, and the other members follow {poll.names[poll.leader]}"
             finding = Finding(
-                "queries-refused", impact, cause, (name,), short_cause=short, subcode="cut-off"
-            )
+                "queries-refused", impact, cause, (name,),
+                next_step=CHECK_PEER_URLS, short_cause=short, subcode="cut-off",
+            )  # fmt: skip
             yield CandidateFinding(finding, ELECTION_US)

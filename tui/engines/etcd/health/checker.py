@@ -82,6 +82,11 @@ class EtcdHealthChecker:
             findings = (*findings, change)
         return findings, unsettled
 
+    @property
+    def pending(self) -> tuple[Finding, ...]:
+        """The problems that are too recent to report. A few slow reads don't count as a problem."""
+        return tuple(f for f in self._lasting.pending if f.subcode != "slow-reads")
+
     def _track_leader(self, poll: PollResult) -> None:
         """Track the leader, and record each leader change with the time that it took."""
         leader = poll.leader

@@ -21,8 +21,9 @@ def check_rejected_members(poll: PollResult) -> Iterator[CandidateFinding]:
     for name in poll.names_of(poll.mismatched):
         finding = Finding(
             "member-away", f"{name} cannot join the cluster", "it has a different cluster ID", (name,),
-            next_step="remove it, add it again, and start it empty with --initial-cluster-state existing",
-            short_step="replace the member", subcode="cluster-id-mismatch",
+            next_step="back up its data directory; then remove it, add it again, and start it empty with "
+            "--initial-cluster-state existing",
+            short_step="back it up, and replace it", subcode="cluster-id-mismatch",
         )  # fmt: skip
         yield CandidateFinding(finding)
 
@@ -47,8 +48,9 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
         has = "has" if len(led) == 1 else "have"
         impact = f"{joined(led)} {has} different data from {joined(rest)} (two clusters)"
         finding = Finding(
-            "data-diverges", impact, "", (*led, *rest), short_step="keep one cluster",
-            next_step="keep one cluster, and add the other cluster's members to it", subcode="two-clusters",
+            "data-diverges", impact, "", (*led, *rest), short_step="back up both clusters",
+            next_step="back up both, keep one, and add the other's members to it",
+            subcode="two-clusters",
         )  # fmt: skip
         # Some members might not know a newly added member yet.
         yield CandidateFinding(finding, 0 if poll.foreign else ELECTION_US)

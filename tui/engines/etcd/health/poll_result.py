@@ -6,7 +6,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
 
-from cluster.values.members import Address, NodeId
+from cluster.values.evidence import Evidence, Requirement
+from cluster.values.members import NOBODY, Address, NodeId
 from tui.engines.checks import quorum_size
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.replies import Member
@@ -95,6 +96,24 @@ class PollResult(NamedTuple):
         return (
             [id_ for id_ in available if not elects(available - {id_})] if elects(available) else []
         )
+
+    def evidence(self) -> Evidence:
+        """Return the members, and the voters on which the quorum depends."""
+        usable = set(self.voters) - self.down - self.hung - self.partitioned
+        leader = self.names.get(self.leader, NOBODY)
+        nodes = tuple(self.names_of(usable))
+        requirements = [
+            Requirement("quorum", "the etcd quorum", nodes, self.quorum_size, leader=leader)
+        ]
+        if len(usable) > self.quorum_size:  # Missing links can still make a voter indispensable.
+            requirements += [
+                Requirement(
+                    "quorum", f"the quorum, which is connected only through {name}", (name,)
+                )
+                for name in self.names_of(self.critical_voters())
+            ]
+        started = (id_ for id_, member in self.listed.items() if member.name or not member.learner)
+        return Evidence(tuple(self.names_of(started)), tuple(requirements))
 
     @property
     def leader(self) -> int:

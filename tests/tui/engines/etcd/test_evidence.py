@@ -1,0 +1,60 @@
+"""The evidence of an etcd cluster, and its unknown replies."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import AsyncIterator
+
+import pytest
+
+from tests.tui.engines.etcd.recorded import Recorded
+from tests.tui.engines.etcd.scenarios import AT_N1, AT_N2, AT_N3, kill, part
+from tui.engines.etcd.client import RANGE, STATUS
+from tui.engines.poll import Poll
+
+
+@pytest.fixture
+async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Recorded]:
+    recorded = Recorded(monkeypatch, "quiet")
+    yield recorded
+    await recorded.close()
+
+
+async def poll_of(cluster: Recorded) -> Poll:
+    await cluster.look(0.5)
+    return cluster.observations[-1].poll
+
+
+def requirements(poll: Poll) -> list[tuple[tuple[str, ...], int]]:
+    assert poll.evidence is not None
+    assert poll.evidence.members == ("n1", "n2", "n3")
+    return [(each.nodes, each.needed) for each in poll.evidence.requirements]
+
+
+async def test_quorum_needs_two_of_three(cluster: Recorded) -> None:
+    poll = await poll_of(cluster)
+    assert (requirements(poll), poll.skipped_checks) == ([(("n1", "n2", "n3"), 2)], ())
+
+
+async def test_dead_member_is_not_usable(cluster: Recorded) -> None:
+    kill(cluster, AT_N3)
+    assert requirements(await poll_of(cluster)) == [(("n1", "n2"), 2)]
+
+
+async def test_member_between_two_unconnected_members_is_needed(cluster: Recorded) -> None:
+    part(cluster, AT_N1, AT_N3)
+    assert (("n2",), 1) in requirements(await poll_of(cluster))
+
+
+@pytest.mark.parametrize("version", ["3.40.0", "4.0.0", ""])
+async def test_unknown_version_is_a_skipped_check(cluster: Recorded, version: str) -> None:
+    answers = cluster.answers[AT_N2]
+    answers[STATUS] = re.sub(r'"version":"[^"]*"', f'"version":"{version}"', answers[STATUS])
+    assert [check.nodes for check in (await poll_of(cluster)).skipped_checks] == [("n2",)]
+
+
+async def test_rejected_read_is_a_skipped_check(cluster: Recorded) -> None:
+    cluster.answers[AT_N2][RANGE] = "etcdserver: something new"
+    (check,) = (await poll_of(cluster)).skipped_checks
+    assert check.nodes == ("n2",)
+    assert "something new" in check.reason
