@@ -115,7 +115,7 @@ class Round:
         }
         for report in reports:
             self.violations += judge_verdict(self.system, self.faults, client, report, readable)
-        if prediction is not None and "without" in reports[-1].document:
+        if prediction is not None:
             self.violations += judge_prediction(prediction, client, bool(others))
 
     def _inject(self, fault: Fault) -> None:

@@ -23,7 +23,7 @@ class Report(NamedTuple):
 
     @property
     def is_healthy(self) -> bool:
-        return self.exit_status == 0 and self.document.get("verified", True)
+        return self.exit_status == 0 and self.document.get("verified") is True
 
     @property
     def verdict(self) -> str:
