@@ -152,8 +152,9 @@ class ClusterMembers:
         short = {
             name: member.short_error for name, member in self.nodes.items() if member.error_message
         }
+        exited = frozenset(name for name in silent if self.nodes[name].ended)
         return UnreachableNodes(
-            other_cookie, stuck, lost, full, never_reached, down_members, short_causes=short
+            other_cookie, stuck, lost, full, never_reached, down_members, {}, short, exited
         )
 
 

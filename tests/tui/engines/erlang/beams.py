@@ -61,9 +61,9 @@ class Beam:
         await self.process.stdin.drain()
         return await self.answer()
 
-    async def until(self, expression: str, wanted: str) -> None:
+    async def until(self, expression: str, wanted: str, within_s: float = WITHIN_S) -> None:
         """Wait until an expression has the expected value."""
-        deadline = monotonic() + WITHIN_S
+        deadline = monotonic() + within_s
         while (said := await self.evaluate(expression)) != wanted:
             assert monotonic() < deadline, f"{self.name}: {expression} is {said}, not {wanted}"
             await asyncio.sleep(0.05)

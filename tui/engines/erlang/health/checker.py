@@ -24,12 +24,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.health import links as health_links
 from tui.engines.erlang.health import mnesia as erlang_mnesia
+from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.evidence import broker_evidence
 from tui.engines.erlang.rabbitmq.health import find_blocked_metadata, find_broker_problems
 from tui.engines.erlang.readers.global_locks import find_stuck_locks
 from tui.engines.erlang.readers.limits import find_resources_near_limit
@@ -75,6 +78,13 @@ class ErlangHealthChecker:
 
     def __init__(self) -> None:
         self._tracker = FindingTracker()
+        self.broker_evidence: Evidence | None = None
+        """The evidence of the last check about RabbitMQ, or None if no node has a broker."""
+
+    @property
+    def pending(self) -> tuple[Finding, ...]:
+        """The problems of the last check that were too recent to report."""
+        return self._tracker.pending
 
     def check(
         self,
@@ -93,8 +103,11 @@ class ErlangHealthChecker:
         # A broker manages Mnesia, its applications and its connections itself.
         brokers = {name: state for name, state in answers.items() if state.broker}
         others = {name: state for name, state in answers.items() if not state.broker}
+        cluster = BrokerCluster(answers, unreachable)
+        self.broker_evidence = broker_evidence(cluster) if brokers else None
+        broker_problems = tuple(find_broker_problems(cluster))
         candidates = (
-            *find_broker_problems(answers, unreachable),
+            *broker_problems,
             *find_blocked_metadata({} if stuck else brokers),
             *erlang_mnesia.find_mnesia_partitions(others),
             *erlang_mnesia.find_separate_databases(others),
@@ -109,7 +122,8 @@ class ErlangHealthChecker:
             *_find_starting_applications(others, at),
             *_find_stopped_applications(others),
             *_find_missing_applications(others),
-            *_find_mailbox_backlogs(answers),
+            # Channels queue up on working brokers while they wait for a failed one.
+            *_find_mailbox_backlogs(others if broker_problems else answers),
             *find_resources_near_limit(answers),
             *health_links.find_incompatible_nodes(answers),
             *health_links.find_isolated_nodes(others),

@@ -17,7 +17,7 @@ from tui.view.format import joined, with_verb
 NAMED_PAIRS_MAX: Final = 2
 """Maximum number of disconnected pairs that a finding names. The rest are counted."""
 RECOVERY_NOTES: Final = (
-    ("to reconnect them", "repair the network, and send any message to the other side"),
+    ("to reconnect them", "check the network and the cookies, and ping the other side"),
     ("once connected", "global keeps one process per name and kills the others"),
 )
 """The (condition, action) pairs that explain how to heal a partition whose sides are unknown."""
@@ -138,7 +138,7 @@ def partition_healing_advice(answers: Answers) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that explain how to heal a network partition."""
     condition = RECOVERY_NOTES[0][0]
     if any(state.broker for state in answers.values()):
-        return ((condition, "repair the network between the RabbitMQ nodes"),)
+        return ((condition, "test the links with rabbitmq-diagnostics -n NODE ping"),)
     largest, *others = partition_sides(answers) or [[]]
     if steps := [step for side in others if (step := connect_step(answers, largest, side))]:
         return (condition, f"run {' and '.join(steps)}"), *RECOVERY_NOTES[1:]

@@ -8,122 +8,92 @@ broker, and they suggest only RabbitMQ's command-line tools.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Final
+from collections.abc import Iterator
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
-from tui.engines.erlang.rabbitmq.state import Broker, Phase, ReplicatedQueue
-from tui.engines.erlang.replies import Answers, UnreachableNodes
+from tui.engines.erlang.rabbitmq.state import ReplicaSet
+from tui.engines.erlang.replies import Answers
 from tui.engines.findings import connected_components
 from tui.view.format import joined, listed, with_verb
 
-NAMED_QUEUES_MAX: Final = 2
 
-
-class _Cluster:
-    """The responding brokers, and what is known about the members that don't respond."""
-
-    def __init__(self, answers: Answers, unreachable: UnreachableNodes) -> None:
-        self.nodes = answers
-        self.unreachable = unreachable
-        self.brokers: Mapping[NodeId, Broker] = {
-            name: state.broker for name, state in sorted(answers.items()) if state.broker
-        }
-        self.members = frozenset(n for broker in self.brokers.values() for n in broker.members)
-
-    def nodes_in_phase(self, phase: Phase) -> list[NodeId]:
-        return [name for name, broker in self.brokers.items() if broker.phase == phase]
-
-    def command(self, tool: str, node: NodeId, action: str) -> str:
-        """Format a command line that runs `action` on `node` with the RabbitMQ tool `tool`."""
-        long_names = self.nodes[node].distribution.long_names if node in self.nodes else None
-        if long_names is None:
-            long_names = "." in node.partition("@")[2]
-        return f"{tool}{' --longnames' if long_names else ''} -n {shlex.quote(node)} {action}"
-
-    def format_commands(self, tool: str, nodes: Iterable[NodeId], action: str) -> str:
-        return " && ".join(self.command(tool, node, action) for node in nodes)
-
-    def serving_peers(self, observer: NodeId) -> frozenset[NodeId]:
-        """Return the running brokers that `observer` can reach, including itself."""
-        state = self.nodes[observer]
-        return frozenset(
-            name
-            for name in {observer, *state.connected} - self.unreachable.hung
-            if (
-                self.brokers[name].phase == "running"
-                if name in self.brokers
-                else not state.mnesia_nodes or name in state.mnesia_nodes
-            )
-        )
-
-
-def find_broker_problems(answers: Answers, unreachable: UnreachableNodes) -> Iterator[Finding]:
+def find_broker_problems(cluster: BrokerCluster) -> Iterator[Finding]:
     """Yield the findings about RabbitMQ, the most severe first."""
-    cluster = _Cluster(answers, unreachable)
     yield from _find_partitions(cluster)
     yield from _find_alarms(cluster)
     yield from _find_paused_brokers(cluster)
-    yield from _find_queues_without_majority(cluster)
+    yield from _find_unavailable_replica_sets(cluster)
     yield from _find_stopped_brokers(cluster)
+    yield from _find_refused_clients(cluster)
     yield from _find_missing_members(cluster)
     yield from _find_separate_brokers(cluster)
+    yield from _find_stopped_replicas(cluster)
 
 
-def _find_partitions(cluster: _Cluster) -> Iterator[Finding]:
-    """Report running members whose metadata stores have stopped replicating to each other."""
-    nodes, brokers = cluster.nodes, cluster.brokers
-    running = [name for name in cluster.nodes_in_phase("running") if nodes[name].mnesia_nodes]
-    for members in connected_components(
-        running, lambda x, y: y in brokers[x].members and x in brokers[y].members
-    ):
-        kept, *others = connected_components(
-            members, lambda x, y: y in nodes[x].mnesia_nodes or x in nodes[y].mnesia_nodes
+def _link_check(cluster: BrokerCluster, node: NodeId) -> str:
+    """Return a step that tests whether the other brokers can connect to `node`."""
+    ping = cluster.command("rabbitmq-diagnostics", node, "ping")
+    return f"test the network, the firewall and the cookie with {ping} on another broker's host"
+
+
+def _find_partitions(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report running members whose Mnesia databases have stopped replicating to each other.
+
+    The repair discards the changes on one side, and only the operator knows which side matters.
+    """
+    nodes = cluster.nodes
+    for group in cluster.groups:
+        sides = connected_components(
+            (
+                name
+                for name in group
+                if cluster.brokers[name].store == "mnesia" and nodes[name].mnesia_nodes
+            ),
+            lambda x, y: y in nodes[x].mnesia_nodes or x in nodes[y].mnesia_nodes,
         )
-        if not others:
+        if len(sides) < 2:
             continue
-        discarded = [name for side in others for name in side]
-        restart = " && ".join(
-            cluster.format_commands("rabbitmqctl", discarded, action)
-            for action in ("stop_app", "start_app")
-        )
-        is_linked = all(nodes[name].connected.intersection(kept) for name in discarded)
-        condition = "" if is_linked else "once the network is repaired, "
-        sides = " | ".join(map(listed, (kept, *others)))
+        compare = cluster.command("rabbitmqctl", sides[-1][0], "list_queues")
         yield Finding(
             "data-diverges",
-            f"RabbitMQ is split by a network partition into {sides}, and the sides diverge",
-            nodes=(*kept, *discarded),
-            next_step=f"{condition}to discard the changes on {joined(discarded)}, run {restart}",
-            short_step=f"{condition}restart the brokers on all sides but one",
+            f"RabbitMQ is split by a network partition into {' | '.join(map(listed, sides))}, and "
+            "the sides diverge",
+            nodes=tuple(name for side in sides for name in side),
+            next_step="choose the side to keep before you restart any broker, because a restart "
+            f"discards the changes on its side; compare the sides with commands such as {compare}",
+            short_step="choose the side to keep",
             subcode="rabbitmq-partitioned",
         )
 
 
-def _find_alarms(cluster: _Cluster) -> Iterator[Finding]:
+def _find_alarms(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report resource alarms. A memory or disk alarm on one node blocks publishers on all nodes."""
     alarms = {alarm for broker in cluster.brokers.values() for alarm in broker.alarms}
     for resource in sorted({alarm.resource for alarm in alarms}, reverse=True):
         nodes = tuple(sorted(alarm.node for alarm in alarms if alarm.resource == resource))
-        impact = "RabbitMQ blocks all publishers"
+        impact, subcode = "RabbitMQ blocks all publishers", f"rabbitmq-{resource}-alarm"
         cause = f"a {resource} alarm is in effect on {joined(nodes)}"
-        step = ""
         if resource == "memory":
             breakdown = cluster.command("rabbitmq-diagnostics", nodes[0], "memory_breakdown")
             step = f"let consumers drain the queues, and see what uses memory with {breakdown}"
         elif resource == "disk":
-            step = "free disk space there until it exceeds disk_free_limit"
+            step = "free disk space there until it exceeds disk_free_limit, but keep RabbitMQ's data files"
         elif resource == FILE_ALARM:
             impact = f"RabbitMQ accepts no new connections on {joined(nodes)}"
             cause = "a file descriptor alarm is in effect"
             step = "close idle connections, or raise the limit of open files"
-        subcode = f"rabbitmq-{'file' if resource == FILE_ALARM else resource}-alarm"
+            subcode = "rabbitmq-file-alarm"
+        else:
+            impact, subcode = "RabbitMQ might block publishers", "rabbitmq-other-alarm"
+            step = cluster.command("rabbitmq-diagnostics", nodes[0], "alarms")
         yield Finding("writes-refused", impact, cause, nodes, next_step=step, subcode=subcode)
 
 
-def _find_paused_brokers(cluster: _Cluster) -> Iterator[Finding]:
+def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report brokers that have stopped themselves because of `cluster_partition_handling`."""
     groups: dict[tuple[str, frozenset[NodeId]], list[NodeId]] = {}
     for name in cluster.nodes_in_phase("paused"):
@@ -138,78 +108,77 @@ def _find_paused_brokers(cluster: _Cluster) -> Iterator[Finding]:
             yield Finding("member-away", impact, nodes=tuple(names), subcode="rabbitmq-rejoining")
             continue
         are_running = len(down) < len(lost)
-        repair = "repair the network" if are_running else f"start or reconnect {joined(down)}"
+        exited = sorted(lost & cluster.unreachable.exited)
+        repair = f"start {joined(exited)}" if exited else _link_check(cluster, names[0])
         yield Finding(
             "split" if are_running else "queries-refused",
             f"{subject} cut off from {joined(sorted(lost))}",
-            f"RabbitMQ has paused there ({handling})",
+            f"RabbitMQ has paused there ({handling}) and resumes automatically",
             tuple(names),
-            next_step=f"{repair}, and it resumes automatically",
-            short_step=repair,
+            next_step=repair,
+            short_step=repair if exited else "test the connections",
             subcode="rabbitmq-paused",
         )
 
 
-def _has_majority(cluster: _Cluster, queue: ReplicatedQueue, peers: frozenset[NodeId]) -> bool:
-    online = [name for name in queue.members & peers if not _lacks_replica(cluster, name, queue)]
-    return 2 * len(online) > len(queue.members)
+def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report the queues and Raft groups for which no broker reaches enough replicas."""
+    groups: dict[str, list[ReplicaSet]] = {}
+    for replicas in (each.replicas for each in cluster.availability if each.spare < 0):
+        subcode = "no-queue-majority" if replicas.needs_majority else "queue-down"
+        groups.setdefault(subcode if replicas.name else "no-metadata-majority", []).append(replicas)
+    online = frozenset[NodeId]().union(*map(cluster.serving_peers, cluster.serving))
+    for subcode, sets in sorted(groups.items(), key=lambda group: not group[1][0].name):
+        members = frozenset(name for replicas in sets for name in replicas.members)
+        offline = sorted(members - online)
+        impaired = [
+            name
+            for name, broker in cluster.brokers.items()
+            if any(
+                s.raft_name in broker.impaired or (not s.is_live and name == s.leader) for s in sets
+            )
+        ]
+        nodes = offline or impaired or sorted(members)
+        verb, subject = ("is", "it has") if len(sets) == 1 else ("are", "they have")
+        cause = (
+            f"{subject} no {'majority of replicas' if sets[0].needs_majority else 'replica'} online"
+        )
+        if not sets[0].name:
+            has_store = any(replicas.kind == "metadata store" for replicas in sets)
+            cause += f", so declarations {'' if has_store else 'of streams '}fail"
+        # The findings about the missing brokers say how to bring them back.
+        step = f"bring back {joined(offline)}" if offline else f"check the log on {joined(nodes)}"
+        yield Finding(
+            "queries-refused" if sets[0].name else "writes-refused",
+            f"RabbitMQ's {format_replica_sets(sets)} {verb} unavailable",
+            cause,
+            tuple(nodes),
+            must_start=tuple(name for name in offline if name in cluster.unreachable.exited),
+            next_step=step,
+            subcode=f"rabbitmq-{subcode}",
+        )
 
 
-def _lacks_replica(cluster: _Cluster, node: NodeId, queue: ReplicatedQueue) -> bool:
-    """Return whether the broker on `node` is running and lists the quorum queue, but isn't running
-    a replica of that queue.
-    """
-    broker = cluster.brokers.get(node)
-    if broker is None or broker.replicas is None or not queue.raft_name:
-        return False
-    return queue in broker.queues and queue.raft_name not in broker.replicas
+def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report Raft replicas that don't run on a running broker. Maintenance mode stops them on purpose."""
+    for name in cluster.serving:
+        broker = cluster.brokers[name]
+        stopped = [
+            each.replicas
+            for each in cluster.availability
+            if each.spare >= 0 and broker.impaired.get(each.replicas.raft_name) == "stopped"
+        ]
+        if stopped and not broker.in_maintenance:
+            yield Finding(
+                "copies-missing",
+                f"{name} runs no replica of RabbitMQ's {format_replica_sets(stopped)}",
+                nodes=(name,),
+                next_step="check the log there",
+                subcode="rabbitmq-replica-stopped",
+            )
 
 
-def _find_queues_without_majority(cluster: _Cluster) -> Iterator[Finding]:
-    """Report quorum queues and streams for which no broker reaches a majority of the replicas."""
-    running = cluster.nodes_in_phase("running")
-    views = {cluster.serving_peers(name) for name in running}
-    queues = sorted(
-        queue
-        for queue in {queue for name in running for queue in cluster.brokers[name].queues}
-        if not any(_has_majority(cluster, queue, peers) for peers in views)
-    )
-    if not queues:
-        return
-    members = frozenset(name for queue in queues for name in queue.members)
-    offline = sorted(members.difference(*views))
-    crashed = sorted(n for n in members if any(_lacks_replica(cluster, n, q) for q in queues))
-    if offline:
-        step = f"bring RabbitMQ back on {joined(offline)}"
-    elif crashed:
-        step = f"check RabbitMQ's log on {joined(crashed)} for the stopped replicas"
-    else:
-        step = "repair the network"
-    is_single = len(queues) == 1
-    yield Finding(
-        "queries-refused",
-        f"{_format_queues(queues)} {'is' if is_single else 'are'} unavailable",
-        f"{'it has' if is_single else 'they have'} no majority of replicas online",
-        tuple(offline or crashed or sorted(members)),
-        must_start=tuple(name for name in offline if name in cluster.unreachable.down_members),
-        next_step=step,
-        subcode="rabbitmq-no-queue-majority",
-    )
-
-
-def _format_queues(queues: list[ReplicatedQueue]) -> str:
-    """Format the first few queues with their type, followed by the number of remaining queues."""
-    labels = [
-        f"{'quorum queue' if queue.raft_name else 'stream'} `{queue.name}`"
-        + ("" if queue.virtual_host == "/" else f" in vhost `{queue.virtual_host}`")
-        for queue in queues[:NAMED_QUEUES_MAX]
-    ]
-    remaining = len(queues) - len(labels)
-    text = f"{', '.join(labels)} and {remaining:,} more" if remaining else " and ".join(labels)
-    return f"RabbitMQ's {text}"
-
-
-def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
+def _find_stopped_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report running Erlang nodes whose broker doesn't serve clients."""
     if stopped := cluster.nodes_in_phase("stopped"):
         # A broker that starts can wait for its peers, so the commands must not run in sequence.
@@ -232,6 +201,32 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
             tuple(starting),
             subcode="rabbitmq-starting",
         )
+
+
+def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report running brokers that refuse some or all client connections."""
+    for name, broker in cluster.brokers.items():
+        if broker.closed_ports and not broker.in_maintenance:
+            resume = cluster.command("rabbitmqctl", name, "resume_listeners")
+            yield Finding(
+                "member-away",
+                f"RabbitMQ accepts no clients on port {min(broker.closed_ports)} of {name}",
+                "the listener is suspended or stopped",
+                (name,),
+                next_step=f"if it was suspended, run {resume}; otherwise check the log",
+                subcode="rabbitmq-listener-closed",
+            )
+        if broker.stopped_virtual_hosts:
+            first, *others = sorted(broker.stopped_virtual_hosts)
+            restart = cluster.command("rabbitmqctl", name, f"restart_vhost -p {shlex.quote(first)}")
+            more = f" and {len(others):,} more are" if others else " is"
+            yield Finding(
+                "queries-refused",
+                f"RabbitMQ's vhost `{first}`{more} down on {name}",
+                nodes=(name,),
+                next_step=f"find the reason in the log, and then run {restart}",
+                subcode="rabbitmq-vhost-down",
+            )
     if drained := [name for name, broker in cluster.brokers.items() if broker.in_maintenance]:
         yield Finding(
             "member-away",
@@ -243,47 +238,60 @@ def _find_stopped_brokers(cluster: _Cluster) -> Iterator[Finding]:
         )
 
 
-def _find_missing_members(cluster: _Cluster) -> Iterator[Finding]:
+def _find_missing_members(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report cluster members that don't respond, unless a running broker reports them as running."""
-    serving = [cluster.serving_peers(name) for name in cluster.nodes_in_phase("running")]
+    serving = [cluster.serving_peers(name) for name in cluster.serving]
     linked = {name for state in cluster.nodes.values() for name in state.connected}
     missing = (cluster.members - cluster.brokers.keys()).difference(*serving)
     hung = missing & cluster.unreachable.hung
     if dropped := sorted(hung - linked):
+        step = "kill and restart the broker, because resuming it would cause a partition"
+        if all(cluster.brokers[name].store == "khepri" for name in cluster.serving):
+            step = "resume the process if it is paused, and otherwise restart it"
         yield Finding(
             "member-away",
             f"RabbitMQ is paused or hung on {joined(dropped)}",
             "the other brokers have disconnected",
             tuple(dropped),
-            next_step="kill and restart the broker, because resuming it would cause a partition",
+            next_step=step,
             subcode="rabbitmq-node-stuck",
         )
-    if down := sorted(missing - hung - (set() if serving else linked)):
+    down = missing - hung - (set() if serving else linked)
+    if exited := tuple(sorted(down & cluster.unreachable.exited)):
         yield Finding(
             "member-away",
-            f"RabbitMQ is down or unreachable on {joined(down)}",
-            nodes=tuple(down),
-            must_start=tuple(down),
-            next_step="start the broker there, or repair the network",
-            short_step="start the broker",
+            f"RabbitMQ is down on {joined(exited)}",
+            nodes=exited,
+            must_start=exited,
+            next_step="start the broker there",
+            subcode="rabbitmq-node-down",
+        )
+    if silent := tuple(sorted(down - cluster.unreachable.exited)):
+        yield Finding(
+            "member-away",
+            f"RabbitMQ is down or unreachable on {joined(silent)}",
+            nodes=silent,
+            next_step=f"check that the broker runs, and {_link_check(cluster, silent[0])}",
+            short_step="check that the broker runs",
             subcode="rabbitmq-node-down",
         )
 
 
-def _find_separate_brokers(cluster: _Cluster) -> Iterator[Finding]:
-    """Report brokers that the user listed together but that belong to different RabbitMQ clusters."""
-    brokers = {name: broker for name, broker in cluster.brokers.items() if broker.members}
-    named = [name for name in brokers if cluster.nodes[name].named]
-    groups = connected_components(
-        named, lambda x, y: y in brokers[x].members and x in brokers[y].members
-    )
-    for group in groups[1:]:
-        verb = "is" if len(group) == 1 else "are"
+def _find_separate_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
+    """Report brokers that the user or another broker lists, but that belong to another cluster."""
+    for group in cluster.groups[1:]:
+        cause, step = "", "check the peer discovery settings, or correct the address"
+        if cluster.members.intersection(group):
+            cause = "the cluster lists a member that doesn't list the cluster, as after a reset or a lost disk"
+            step = "check its data directory first, because forget_cluster_node deletes its queues"
+        elif not any(cluster.nodes[name].named for name in group):
+            continue
         yield Finding(
             "links-missing",
-            f"{joined(group)} {verb} not in the RabbitMQ cluster of {joined(groups[0])}",
-            nodes=tuple(group),
-            next_step="check the peer discovery settings, or correct the address",
+            f"{with_verb(group, 'is', 'are')} not in the RabbitMQ cluster of {joined(cluster.groups[0])}",
+            cause,
+            tuple(group),
+            next_step=step,
             subcode="rabbitmq-other-cluster",
         )
 

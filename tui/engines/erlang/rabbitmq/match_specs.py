@@ -7,25 +7,62 @@ from typing import Final
 from tui.engines.erlang.dist.terms import Atom, Term
 
 QUEUES_MAX: Final = 1_000
-"""Number of quorum queues and streams above which the rest are not checked."""
-_ROW: Final = Atom("$1")
-_ANY: Final = Atom("_")
-_NAME, _PROCESS, _TYPE_STATE = ((Atom("element"), position, _ROW) for position in (2, 7, 21))
-"""Fields of the record `amqqueue`, whose layout dates from RabbitMQ 3.8."""
+"""Number of queues above which the rest are not checked. Classic queues are counted separately."""
+KHEPRI: Final = Atom("rabbitmq_metadata")
+STREAM_COORDINATOR: Final = Atom("rabbit_stream_coordinator")
+_ROW, _SECOND, _ANY = Atom("$1"), Atom("$2"), Atom("_")
+_NAME, _DURABLE, _OWNER, _PROCESS, _MIRRORS, _SYNCHRONIZED, _STATE, _TYPE, _TYPE_STATE = (
+    (Atom("element"), position, _ROW) for position in (2, 3, 5, 7, 8, 9, 15, 20, 21)
+)
+"""Fields of the record `amqqueue`, which has 21 elements from RabbitMQ 3.8 to 4.3."""
+_IS_SHARED: Final = (Atom("not"), (Atom("is_pid"), _OWNER))
+"""A guard that excludes exclusive queues, which end with their connection."""
+_IS_CLASSIC: Final = (Atom("=:="), _TYPE, Atom("rabbit_classic_queue"))
 _REPLICATED: Final[Term] = [
+    (_ROW, [(Atom("=/="), (Atom("size"), _ROW), 21)], [Atom("unknown")]),
     (
         _ROW,
-        [(Atom("is_map_key"), Atom("nodes"), _TYPE_STATE)],
-        [((_NAME, _PROCESS, (Atom("map_get"), Atom("nodes"), _TYPE_STATE)),)],
+        [_IS_SHARED, (Atom("not"), _IS_CLASSIC)],
+        [((_NAME, _TYPE, _PROCESS, (Atom("map_get"), Atom("nodes"), _TYPE_STATE)),)],
+    ),
+]
+"""A match specification that returns the name, type, process and members of each queue that isn't
+classic. It also returns a row for each record that has an unknown layout.
+"""
+_CLASSIC: Final[Term] = [
+    (
+        _ROW,
+        [_IS_SHARED, _IS_CLASSIC, _DURABLE],
+        [((_NAME, _PROCESS, _MIRRORS, _SYNCHRONIZED, _STATE),)],
     )
 ]
-"""A match specification that returns the name, process and members of each replicated queue."""
-MNESIA_QUEUES: Final = (Atom("rabbit_durable_queue"), _REPLICATED, QUEUES_MAX + 1)
-KHEPRI_QUEUES: Final = (Atom("rabbit_khepri_queue"), _REPLICATED, QUEUES_MAX + 1)
-REPLICAS_MAX: Final = 2 * QUEUES_MAX
-RAFT_PROCESSES: Final[tuple[Term, ...]] = (
-    Atom("ra_state"),
-    [((_ROW, _ANY), [], [_ROW]), ((_ROW, _ANY, _ANY), [], [_ROW])],
-    REPLICAS_MAX,
+
+
+def _select_queues(table: str, specification: Term) -> tuple[Term, ...]:
+    return Atom(table), specification, QUEUES_MAX + 1
+
+
+MNESIA_QUEUES: Final = (
+    _select_queues("rabbit_durable_queue", _REPLICATED),
+    _select_queues("rabbit_durable_queue", _CLASSIC),
+    _select_queues("rabbit_queue", _CLASSIC),
 )
-"""Arguments that select the names of the local Raft processes. Newer releases add a column."""
+"""Only `rabbit_queue` has the mirrors, but it omits the queues of a broker that is down."""
+KHEPRI_QUEUES: Final = (
+    _select_queues("rabbit_khepri_queue", _REPLICATED),
+    _select_queues("rabbit_khepri_queue", _CLASSIC),
+)
+REPLICAS_MAX: Final = 2 * QUEUES_MAX
+RAFT_PROCESSES: Final[tuple[Term, ...]] = (Atom("ra_state"), [(_ROW, [], [_ROW])], REPLICAS_MAX)
+RAFT_GROUPS: Final[tuple[Term, ...]] = (
+    Atom("ra_leaderboard"),
+    [((name, _ANY, _ANY), [], [Atom("$_")]) for name in (KHEPRI, STREAM_COORDINATOR)],
+)
+"""Arguments that select the name, leader and members of RabbitMQ's own Raft groups."""
+LISTENERS: Final[tuple[Term, ...]] = (
+    Atom("ranch_server"),
+    [(((Atom("addr"), (Atom("acceptor"), _ANY, _ROW)), (_ANY, _SECOND)), [], [((_ROW, _SECOND),)])],
+)
+"""Arguments that select each listener's configured port and bound port. The bound port of a
+suspended listener is `undefined`.
+"""

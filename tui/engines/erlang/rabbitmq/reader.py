@@ -6,37 +6,65 @@ while one member is paused and would reconnect the sides of a partition.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+import re
+from collections.abc import Callable, Iterator
+from typing import Final, TypeVar
 
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
-from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Phase, ReplicatedQueue
+from tui.engines.erlang.rabbitmq.queues import parse_queue, parse_raft_group, parse_raft_process
+from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Impairment, Phase, ReplicaSet, Store
 from tui.engines.erlang.readers.stopped_applications import Ask
-from tui.engines.erlang.replies import atoms, items, node_names, parse_ets_select_rows
-from tui.engines.erlang.rpc.calls import ALARMS_TIMEOUT_MS, CallAnswer, RemoteCall, whereis
+from tui.engines.erlang.replies import (
+    charlist_to_str,
+    format_term,
+    items,
+    node_names,
+    parse_ets_select_rows,
+)
+from tui.engines.erlang.rpc.calls import (
+    ALARMS_TIMEOUT_MS,
+    CallAnswer,
+    RemoteCall,
+    eval_program_call,
+    whereis,
+)
+from tui.engines.erlang.rpc.programs import VIRTUAL_HOSTS
 
 FILE_ALARM: Final = "file_descriptor_limit"
-_PARTITION_HANDLING: Final = RemoteCall(
-    "application", "get_env", (Atom("rabbit"), Atom("cluster_partition_handling"))
-)
+OLDEST: Final = (3, 10)
+NEWEST: Final = (4, 3)
+"""The oldest and newest release series whose tables the reader knows."""
+_FIRST_WITH_KHEPRI: Final = (3, 13)
+_PARTITION_HANDLINGS: Final = ("ignore", "autoheal", "pause_minority", "pause_if_all_down")
+_UNKNOWN: Final = "the response is missing or has an unknown form"
+_QUEUES: Final = "RabbitMQ's queues"
+_REPLICAS: Final = "RabbitMQ's Raft replicas"
+_Row = TypeVar("_Row")
+
+
+def _setting(name: str) -> RemoteCall:
+    return RemoteCall("application", "get_env", (Atom("rabbit"), Atom(name)))
+
+
+_VERSION: Final = RemoteCall("application", "get_key", (Atom("rabbit"), Atom("vsn")))
+_KHEPRI_FLAG: Final = RemoteCall("rabbit_ff_registry", "is_enabled", (Atom("khepri_db"),))
+_MNESIA_MEMBERS: Final = RemoteCall("rabbit_node_monitor", "read_cluster_status")
 _PHASE_CALLS: Final = (
     RemoteCall("rabbit", "is_running"),
     RemoteCall("rabbit", "is_booting"),
     whereis(Atom("rabbit_outside_app_process")),  # Restarts the broker after a partition.
-    RemoteCall("rabbit_node_monitor", "read_cluster_status"),
+    _setting("cluster_partition_handling"),
+    RemoteCall("ets", "select", match_specs.RAFT_GROUPS),
 )
-_ALARMS: Final = RemoteCall("rabbit_alarm", "get_alarms", (ALARMS_TIMEOUT_MS,))
-_TABLE_CALLS: Final = tuple(
-    RemoteCall("ets", "select", arguments)
-    for arguments in (
-        match_specs.MNESIA_QUEUES,
-        match_specs.KHEPRI_QUEUES,
-        match_specs.RAFT_PROCESSES,
-    )
+_SERVICE_CALLS: Final = (
+    RemoteCall("rabbit_alarm", "get_alarms", (ALARMS_TIMEOUT_MS,)),
+    eval_program_call(VIRTUAL_HOSTS, []),
+    RemoteCall("ets", "select", match_specs.LISTENERS),
+    _setting("tcp_listeners"),
+    _setting("ssl_listeners"),
 )
-_QUEUES: Final = "RabbitMQ's quorum queues and streams"
 
 
 async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dict[str, str]]:
@@ -45,27 +73,163 @@ async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dic
     Return the state and a dictionary with the reason for each skipped check. The state is None if
     the node has no broker.
     """
-    (setting,) = await send_calls([_PARTITION_HANDLING])
-    match setting:
-        case ("ok", Atom() as handling) | ("ok", (Atom() as handling, *_)):
-            pass
-        case ("ok", _):
-            handling = Atom("ignore")
-        case _:
-            handling = None
-    # A release that has no such setting is recognized by its top supervisor.
-    if handling is None and not isinstance(
-        (await send_calls([whereis(Atom("rabbit_sup"))]))[0], Pid
-    ):
+    version, supervisor = await send_calls([_VERSION, whereis(Atom("rabbit_sup"))])
+    if _value(version) is None and not isinstance(supervisor, Pid):
         return None, {}
-    running, booting, restarter, status = await send_calls([*_PHASE_CALLS])
-    if running not in ("true", "false"):
-        return None, {}
-    members = node_names(status[0]) if isinstance(status, tuple) and status else frozenset[NodeId]()
-    broker = Broker(_phase(running, booting, restarter), str(handling or "ignore"), members)
-    if broker.phase != "running":
-        return broker, {}
-    return await _read_running_broker(node, send_calls, broker)
+    reader = _BrokerReader(node, send_calls)
+    return await reader.read(charlist_to_str(_value(version) or [])), reader.skipped
+
+
+def _value(response: CallAnswer) -> Term | None:
+    """Return the value in `{ok, Value}`, or None for any other response."""
+    if isinstance(response, tuple) and len(response) == 2 and response[0] == "ok":
+        return response[1]
+    return None
+
+
+class _BrokerReader:
+    """One read of a broker. Every response that isn't understood is recorded in `skipped`."""
+
+    def __init__(self, node: NodeId, send_calls: Ask) -> None:
+        self._node, self._call = node, send_calls
+        self.skipped: dict[str, str] = {}
+
+    def _require(self, subject: str, is_understood: object, reason: str = _UNKNOWN) -> None:
+        if not is_understood:
+            self.skipped.setdefault(subject, reason)
+
+    def _parse_rows(
+        self, subject: str, rows: object, parse: Callable[[Term], _Row | None]
+    ) -> list[_Row]:
+        parsed = [parse(row) for row in rows] if isinstance(rows, list) else [None]
+        self._require(subject, None not in parsed)
+        return [row for row in parsed if row is not None]
+
+    async def read(self, version: str) -> Broker | None:
+        running, booting, restarter, handling, raft_rows = await self._call([*_PHASE_CALLS])
+        if running not in ("true", "false"):
+            self._require("the state of RabbitMQ", False)
+            return None
+        broker = Broker(_phase(running, booting, restarter), store=await self._read_store(version))
+        # The table exists only while the broker runs.
+        raft_rows = raft_rows if broker.phase == "running" else items(raft_rows)
+        groups = {g.kind: g for g in self._parse_rows(_REPLICAS, raft_rows, parse_raft_group)}
+        if broker.store != "khepri":
+            groups.pop("metadata store", None)  # Each broker runs a store of its own, unused.
+            broker = await self._with_mnesia_cluster(broker, _value(handling))
+        elif khepri := groups.get("metadata store"):
+            broker = broker._replace(members=khepri.members)
+        if broker.phase != "running":
+            return broker
+        self._require("the members of the RabbitMQ cluster", broker.members)
+        queues = await self._read_queues(broker.store)
+        if not any(queue.kind == "stream" for queue in queues):
+            groups.pop("stream coordinator", None)
+        replica_sets = frozenset((*queues, *groups.values()))
+        impaired = await self._read_impaired(replica_sets)
+        return await self._with_service(
+            broker._replace(replica_sets=replica_sets, impaired=impaired)
+        )
+
+    async def _read_store(self, version: str) -> Store | None:
+        numbers = re.match(r"(\d{1,9})\.(\d{1,9})\.", version)
+        series = tuple(map(int, numbers.groups())) if numbers else ()
+        known = "masterless knows {}.{} to {}.{}".format(*OLDEST, *NEWEST)
+        self._require(
+            f"RabbitMQ {version or 'of an unknown version'}", OLDEST <= series <= NEWEST, known
+        )
+        if not series:
+            return None
+        if series < _FIRST_WITH_KHEPRI:
+            return "mnesia"
+        (flag,) = await self._call([_KHEPRI_FLAG])
+        stores: dict[str, Store] = {
+            "true": "khepri",
+            "false": "mnesia",
+            "state_changing": "migrating",
+        }
+        return stores.get(flag) if isinstance(flag, Atom) else None
+
+    async def _with_mnesia_cluster(self, broker: Broker, handling: object) -> Broker:
+        """Add the members and the partition handling. Only Mnesia keeps the members' file current."""
+        if broker.store is None:
+            return broker
+        (status,) = await self._call([_MNESIA_MEMBERS])
+        members = node_names(status[0] if isinstance(status, tuple) and status else [])
+        match handling:
+            case ("pause_if_all_down" as mode, list(nodes), _):
+                broker = broker._replace(preferred_nodes=node_names(nodes))
+            case _:
+                mode = handling
+        self._require("RabbitMQ's partition handling", mode in _PARTITION_HANDLINGS)
+        return broker._replace(members=members, partition_handling=str(mode))
+
+    async def _read_queues(self, store: Store | None) -> list[ReplicaSet]:
+        uses_mnesia = store in ("mnesia", "migrating")
+        selections = match_specs.MNESIA_QUEUES if uses_mnesia else match_specs.KHEPRI_QUEUES
+        queues: dict[tuple[str, str], ReplicaSet] = {}
+        for response in await self._call([RemoteCall("ets", "select", s) for s in selections]):
+            rows = parse_ets_select_rows(response)
+            limit = f"only the first {match_specs.QUEUES_MAX:,} are read"
+            self._require(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
+            for queue in self._parse_rows(_QUEUES, rows, parse_queue):
+                queues[queue.virtual_host, queue.name] = queue
+        return list(queues.values())
+
+    async def _read_impaired(self, replica_sets: frozenset[ReplicaSet]) -> dict[str, Impairment]:
+        (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])
+        rows = parse_ets_select_rows(response)
+        limit = f"only the first {match_specs.REPLICAS_MAX:,} are read"
+        self._require(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
+        processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_process))
+        absent = None if _REPLICAS in self.skipped else "stopped"
+        return {
+            replicas.raft_name: impairment
+            for replicas in replica_sets
+            if replicas.raft_name and self._node in replicas.members
+            if (impairment := processes.get(replicas.raft_name, absent))
+        }
+
+    async def _with_service(self, broker: Broker) -> Broker:
+        """Add everything that makes a running broker refuse clients."""
+        drained = RemoteCall(
+            "rabbit_maintenance", "is_being_drained_local_read", (Atom(self._node),)
+        )
+        in_maintenance, alarms, virtual_hosts, bound, *settings = await self._call(
+            [drained, *_SERVICE_CALLS]
+        )
+        self._require("RabbitMQ's maintenance mode", in_maintenance in ("true", "false"))
+        self._require(
+            "RabbitMQ's alarms", isinstance(alarms, list), "the alarm handler did not respond"
+        )
+        return broker._replace(
+            alarms=frozenset(_parse_alarms(self._node, alarms)),
+            in_maintenance=in_maintenance == "true",
+            closed_ports=self._closed_ports(bound, settings),
+            stopped_virtual_hosts=self._stopped_virtual_hosts(virtual_hosts),
+        )
+
+    def _closed_ports(self, bound: CallAnswer, settings: list[CallAnswer]) -> frozenset[int]:
+        subject = "RabbitMQ's listeners"
+        listeners = self._parse_rows(subject, bound, _parse_listener)
+        configured = {
+            p for s in settings for p in self._parse_rows(subject, _value(s), _parse_port)
+        }
+        stopped = () if subject in self.skipped else configured - dict(listeners).keys()
+        return frozenset(port for port, is_open in listeners if not is_open).union(stopped)
+
+    def _stopped_virtual_hosts(self, response: object) -> frozenset[str]:
+        match response:
+            case ("value", (list(names), list(states)), _):
+                stopped = (
+                    name for name, runs in zip(names, states, strict=False) if runs != "true"
+                )
+                return frozenset(
+                    n.decode(errors="replace") for n in stopped if isinstance(n, bytes)
+                )
+            case _:
+                self._require("RabbitMQ's virtual hosts", False)
+                return frozenset()
 
 
 def _phase(running: CallAnswer, booting: CallAnswer, restarter: CallAnswer) -> Phase:
@@ -76,65 +240,28 @@ def _phase(running: CallAnswer, booting: CallAnswer, restarter: CallAnswer) -> P
     return "paused" if isinstance(restarter, Pid) else "stopped"
 
 
-async def _read_running_broker(
-    node: NodeId, call: Ask, broker: Broker
-) -> tuple[Broker, dict[str, str]]:
-    drained = RemoteCall("rabbit_maintenance", "is_being_drained_local_read", (Atom(node),))
-    alarms, in_maintenance, in_mnesia, in_khepri, raft = await call(
-        [_ALARMS, drained, *_TABLE_CALLS]
-    )
-    skipped: dict[str, str] = {}
-    if not isinstance(alarms, list):
-        skipped["RabbitMQ's alarms"] = "the alarm handler did not respond"
-    rows = parse_ets_select_rows(in_mnesia)
-    if rows is None:
-        rows = parse_ets_select_rows(in_khepri)
-    if rows is None:
-        skipped[_QUEUES] = "the table of queues cannot be read"
-    elif len(rows) > match_specs.QUEUES_MAX:
-        skipped[_QUEUES] = f"only the first {match_specs.QUEUES_MAX:,} are read"
-    processes = parse_ets_select_rows(raft)
-    is_complete = processes is not None and len(processes) < match_specs.REPLICAS_MAX
-    return broker._replace(
-        alarms=frozenset(_parse_alarms(node, alarms)),
-        queues=frozenset(_parse_queues(rows or [])),
-        replicas=frozenset(atoms(processes or [])) if is_complete else None,
-        in_maintenance=in_maintenance == "true",
-    ), skipped
-
-
 def _parse_alarms(node: NodeId, response: CallAnswer) -> Iterator[Alarm]:
     for entry in items(response):
         match entry:
-            case (("resource_limit", Atom() as resource, Atom() as source), _):
-                yield Alarm(str(resource), NodeId(str(source)))
-            case (Atom() as name, _) if name == FILE_ALARM:
-                yield Alarm(FILE_ALARM, node)
+            case (("resource_limit", resource, Atom() as source), _):
+                yield Alarm(format_term(resource), NodeId(str(source)))
             case _:
-                pass
+                name = entry[0] if isinstance(entry, tuple) and entry else entry
+                yield Alarm(format_term(name), node)
 
 
-def _parse_queues(rows: list[Term]) -> Iterator[ReplicatedQueue]:
-    for row in rows:
-        match row:
-            case (("resource", bytes(host), "queue", bytes(name)), process, [_, *_] as members):
-                yield ReplicatedQueue(
-                    host.decode(errors="replace"),
-                    name.decode(errors="replace"),
-                    node_names(list(members)),
-                    _parse_raft_server_name(process),
-                )
-            case _:
-                pass
-
-
-def _parse_raft_server_name(process: object) -> str:
-    """Return the name from a quorum queue's `{Name, LeaderNode}` tuple.
-
-    Return an empty string for a stream, which has a pid instead of the tuple.
-    """
-    match process:
-        case (Atom() as name, _):
-            return str(name)
+def _parse_listener(row: object) -> tuple[int, bool] | None:
+    """Return a listener's port, and whether the listener accepts connections."""
+    match row:
+        case (int(port), (int() | "undefined") as bound):
+            return port, bound != "undefined"
         case _:
-            return ""
+            return None
+
+
+def _parse_port(setting: object) -> int | None:
+    match setting:
+        case int(port) | (_, int(port), *_):
+            return port
+        case _:
+            return None

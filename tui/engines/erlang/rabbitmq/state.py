@@ -2,31 +2,48 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Literal, NamedTuple
 
-from cluster.values.members import NodeId
+from cluster.values.members import NOBODY, NodeId
 
 Phase = Literal["running", "starting", "paused", "stopped"]
 """What a broker is doing. A paused broker has stopped itself to handle a network partition."""
+Store = Literal["mnesia", "khepri", "migrating"]
+"""The database that holds the cluster's metadata. A migration goes from Mnesia to Khepri."""
+ReplicaKind = Literal[
+    "quorum queue", "stream", "classic queue", "mirrored queue",
+    "metadata store", "stream coordinator",
+]  # fmt: skip
+Impairment = Literal["stopped", "recovering", "joining", "non-voting"]
+"""The reason why a replica on a running broker doesn't count towards a majority. A joining replica
+becomes a voter when it has caught up.
+"""
 
 
 class Alarm(NamedTuple):
     resource: str
-    """RabbitMQ's name of the resource: `memory`, `disk` or `file_descriptor_limit`."""
+    """RabbitMQ's name of the resource, such as `memory`, `disk` or `file_descriptor_limit`."""
     node: NodeId
 
 
-class ReplicatedQueue(NamedTuple):
-    """A quorum queue or a stream. Both types are available only while a majority of their replicas
-    is available.
-    """
+class ReplicaSet(NamedTuple):
+    """The replicas of a durable queue, or of one of RabbitMQ's own Raft groups."""
 
-    virtual_host: str
-    name: str
+    kind: ReplicaKind
     members: frozenset[NodeId]
-    """The nodes that have a replica."""
+    """The nodes that have a replica. Mirrors that aren't synchronized are excluded."""
+    leader: NodeId = NOBODY
     raft_name: str = ""
-    """The name of a quorum queue's Raft process on each member. Empty for a stream."""
+    """The name of the Raft process on each member. Empty for streams and classic queues."""
+    virtual_host: str = ""
+    name: str = ""
+    is_live: bool = True
+    """False if RabbitMQ has marked a classic or mirrored queue as crashed or stopped."""
+
+    @property
+    def needs_majority(self) -> bool:
+        return self.kind not in ("classic queue", "mirrored queue")
 
 
 class Broker(NamedTuple):
@@ -34,11 +51,17 @@ class Broker(NamedTuple):
 
     phase: Phase
     partition_handling: str = "ignore"
-    """The setting `cluster_partition_handling`."""
+    """The setting `cluster_partition_handling`, which has no effect with Khepri."""
     members: frozenset[NodeId] = frozenset()
-    """All nodes of the RabbitMQ cluster, including those that are down."""
+    """All nodes of the RabbitMQ cluster, including those that are down. Empty if unknown."""
     alarms: frozenset[Alarm] = frozenset()
-    queues: frozenset[ReplicatedQueue] = frozenset()
-    replicas: frozenset[str] | None = None
-    """The names of the Raft processes that run on the node, or None if they are unknown."""
+    replica_sets: frozenset[ReplicaSet] = frozenset()
+    impaired: Mapping[str, Impairment] = {}
+    """The local Raft replicas that aren't usable, by `ReplicaSet.raft_name`."""
     in_maintenance: bool = False
+    store: Store | None = None
+    preferred_nodes: frozenset[NodeId] = frozenset()
+    """The nodes that `pause_if_all_down` lists."""
+    closed_ports: frozenset[int] = frozenset()
+    """The client ports whose listeners are stopped or suspended."""
+    stopped_virtual_hosts: frozenset[str] = frozenset()

@@ -17,7 +17,7 @@ from typing import Final, TypeAlias
 from msgspec import Struct
 
 from tui.engines.erlang.dist.terms import ATOM_MAX, Atom, ErlangRef, Pid, Term, encode_term
-from tui.engines.erlang.rabbitmq.match_specs import KHEPRI_QUEUES, MNESIA_QUEUES, RAFT_PROCESSES
+from tui.engines.erlang.rabbitmq import match_specs as rabbitmq
 from tui.engines.erlang.rpc.guard_programs import (
     BOOT_PROGRESS,
     LEAVE_RINGS_ON_DISCONNECT,
@@ -181,7 +181,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     ("application", "which_applications", 0): ANYTHING,
     # Lists the loaded, started and running applications, and how each was started.
     ("application", "info", 0): ANYTHING,
-    ("application", "get_key", 2): _allow_last_argument("mod"),
+    ("application", "get_key", 2): _allow_last_argument("mod", "vsn"),
     ("application", "get_env", 2): (
         (Atom("kernel"), Atom("connect_all")),
         (Atom("kernel"), Atom("net_tickintensity")),
@@ -189,6 +189,8 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         (Atom("kernel"), Atom("permissions")),
         (Atom("mnesia"), Atom("dir")),
         (Atom("rabbit"), Atom("cluster_partition_handling")),
+        (Atom("rabbit"), Atom("tcp_listeners")),
+        (Atom("rabbit"), Atom("ssl_listeners")),
     ),
     ("code", "get_mode", 0): ANYTHING,
     ("erlang", "module_loaded", 1): ANYTHING,
@@ -229,17 +231,20 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         (RING_MEMBERS,),
         (Atom("global_names"), LOCAL_GLOBAL_NAMES),
         REGISTRY_LOCK.arguments,
+        rabbitmq.RAFT_GROUPS,
+        rabbitmq.LISTENERS,
     ),
     ("ets", "select", 3): (
         APPLICATION_LOCKS.arguments,
-        MNESIA_QUEUES,
-        KHEPRI_QUEUES,
-        RAFT_PROCESSES,
+        *rabbitmq.MNESIA_QUEUES,
+        *rabbitmq.KHEPRI_QUEUES,
+        rabbitmq.RAFT_PROCESSES,
     ),
     # These calls go only to a RabbitMQ broker, and none of them contacts another node.
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),
+    ("rabbit_ff_registry", "is_enabled", 1): _allow_last_argument("khepri_db"),
     ("rabbit_maintenance", "is_being_drained_local_read", 1): ANYTHING,
     ("rabbit_node_monitor", "read_cluster_status", 0): ANYTHING,
 }

@@ -264,7 +264,17 @@ LOCK_WAITERS: Final = build_program(
     ("Waiters",),
 )
 """A program that counts the processes that wait for a `global` lock, among the newest `SLICE`."""
+_IS_VHOST_ALIVE: Final = fun_reference_expr("rabbit_vhost_sup_sup", "is_vhost_alive", 1)
+VIRTUAL_HOSTS: Final = build_program(
+    (
+        ("Some", call("rabbit_vhost", "list_names")),
+        ("Alive", call("lists", "map", _IS_VHOST_ALIVE, variable("Some"))),
+    ),
+    ("Some", "Alive"),
+)
+"""A program that returns RabbitMQ's virtual hosts, and whether each runs on the local node."""
 PROGRAMS: Final = (
+    VIRTUAL_HOSTS,
     BUSIEST,
     DESCRIBED,
     TABLES,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import os
 from pathlib import Path
 from typing import Final
 
@@ -12,6 +13,9 @@ from tests.tui.engines.erlang.connecting import free_port
 SCRIPTS: Final = Path("/usr/lib/rabbitmq/bin")
 """Debian's directory of RabbitMQ's own scripts. Those in /usr/sbin switch to another user."""
 HAS_RABBITMQ: Final = (SCRIPTS / "rabbitmq-server").exists()
+CONDA_PREFIX: Final = Path(os.environ.get("RABBITMQ_4", "/nonexistent"))
+"""A conda environment with RabbitMQ 4.2 or later, which uses Khepri by default."""
+HAS_RABBITMQ_4: Final = (CONDA_PREFIX / "lib/rabbitmq").exists()
 MQ1, MQ2, MQ3 = NAMES = ("mq1@localhost", "mq2@localhost", "mq3@localhost")
 _VM_OPTIONS: Final = (
     "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false "
@@ -24,6 +28,15 @@ class Brokers(Beams):
 
     control: Beam
 
+    def __init__(self, home: Path, uses_khepri: bool = False) -> None:
+        super().__init__(home)
+        self._uses_khepri = uses_khepri
+        self._scripts = CONDA_PREFIX / "lib/rabbitmq/sbin" if uses_khepri else SCRIPTS
+
+    async def _run(self, *words: str) -> asyncio.subprocess.Process:
+        erlang = f"{CONDA_PREFIX}/bin:" if self._uses_khepri else ""
+        return await super()._run("env", f"PATH={erlang}{os.environ['PATH']}", *words)
+
     async def start(self) -> None:
         """Start the brokers with `pause_minority`, and form one cluster."""
         await self.start_epmd()
@@ -33,20 +46,24 @@ class Brokers(Beams):
         self.servers = {name: await self._start_broker(name) for name in NAMES}
         self.control = await self.node("control@localhost", "-hidden", long_name=False)
         for name in NAMES:
-            await self.control.until(f"rpc:call({name}, rabbit, is_running, [])", "true")
+            is_running = f"timer:sleep(500), rpc:call({name}, rabbit, is_running, [])"
+            await self.control.until(is_running, "true", 240)
+        function = "rabbit_db_cluster:join" if self._uses_khepri else "rabbit_mnesia:join_cluster"
         for name in (MQ2, MQ3):
-            join = f"rabbit:stop(), ok = rabbit_mnesia:join_cluster({MQ1}, disc), rabbit:start()"
+            join = f"rabbit:stop(), ok = {function}({MQ1}, disc), rabbit:start()"
             assert await self.evaluate(name, join) == "ok"
 
     async def _start_broker(self, name: str) -> asyncio.subprocess.Process:
         config = self.home / f"{name}.conf"
-        config.write_text("listeners.tcp = none\ncluster_partition_handling = pause_minority\n")
+        config.write_text(
+            f"listeners.tcp.1 = {HOST}:{free_port()}\ncluster_partition_handling = pause_minority\n"
+        )
         return await self._run(
             *("env", "RUNNING_UNDER_SYSTEMD=1", f"RABBITMQ_NODENAME={name}"),
             *(f"RABBITMQ_DIST_PORT={free_port()}", f"RABBITMQ_CONFIG_FILE={config}"),
             f"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS={_VM_OPTIONS}",
             *self._shared_settings(),
-            str(SCRIPTS / "rabbitmq-server"),
+            str(self._scripts / "rabbitmq-server"),
         )
 
     def _shared_settings(self) -> tuple[str, ...]:
@@ -68,7 +85,11 @@ class Brokers(Beams):
         """Run a shell command that uses RabbitMQ's tools, and return its exit status."""
         process = await self._run(
             *("env", *self._shared_settings(), f"RABBITMQ_CTL_ERL_ARGS={_VM_OPTIONS}"),
-            *("sh", "-c", f'PATH={SCRIPTS}:$PATH; {command}; status=$?; wait; exit "$status"'),
+            *(
+                "sh",
+                "-c",
+                f'PATH={self._scripts}:$PATH; {command}; status=$?; wait; exit "$status"',
+            ),
         )
         await process.communicate()
         return await process.wait()

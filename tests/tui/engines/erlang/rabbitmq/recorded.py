@@ -8,11 +8,14 @@ from __future__ import annotations
 import json
 from pathlib import Path
 from typing import Final
+from zlib import crc32
 
 from cluster.values.members import NodeId
 from tests.tui.engines.erlang.scenarios import diagnose
 from tui.engines.erlang.client import ErlangNode
 from tui.engines.erlang.dist.terms import decode_term, encode_term
+from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.evidence import broker_evidence
 from tui.engines.erlang.rabbitmq.reader import read_broker
 from tui.engines.erlang.replies import BeamNodeState, UnreachableNodes, items, node_names
 from tui.engines.erlang.rpc import calls
@@ -25,7 +28,11 @@ Responses = dict[str, str]
 
 
 def _key(call: RemoteCall) -> str:
-    return f"{call.module}:{call.function}({call.arguments[0] if call.arguments else ''})"
+    """Return a readable name of a call. A checksum stands for match specifications and programs."""
+    words = (
+        a if isinstance(a, str | int) else f"{crc32(encode_term(a)):08x}" for a in call.arguments
+    )
+    return f"{call.module}:{call.function}({','.join(map(str, words))})"
 
 
 async def record_node(node: ErlangNode) -> Responses:
@@ -61,9 +68,8 @@ async def replay_node(name: str, responses: Responses):
 
     connected, running = await ask(_NODE_CALLS)
     broker, skipped = await read_broker(NodeId(name), ask)
-    assert broker is not None
     databases = node_names(items(running)[0] if items(running) else [])
-    state = BeamNodeState(node_names(connected), mnesia_nodes=databases, schema=broker.members)
+    state = BeamNodeState(node_names(connected), mnesia_nodes=databases)
     return state._replace(broker=broker, named=True), skipped
 
 
@@ -72,7 +78,17 @@ async def replay(state: str):
     return {name: (await replay_node(name, raw))[0] for name, raw in load(state).items()}
 
 
-def findings_for(answers):
-    """Return the lasting findings. Members that have no entry in `answers` count as down."""
+def _unreachable(answers):
+    """Count the members that have no entry in `answers` as exited."""
     members = {name for state in answers.values() for name in state.broker.members}
-    return diagnose(answers, UnreachableNodes(down_members=frozenset(members - answers.keys())))[1]
+    down = frozenset(members - answers.keys())
+    return UnreachableNodes(down_members=down, exited=down)
+
+
+def findings_for(answers, unreachable=None):
+    """Return the lasting findings."""
+    return diagnose(answers, unreachable or _unreachable(answers))[1]
+
+
+def evidence_for(answers):
+    return broker_evidence(BrokerCluster(answers, _unreachable(answers)))

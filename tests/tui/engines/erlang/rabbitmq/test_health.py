@@ -4,21 +4,37 @@ from pathlib import Path
 
 import pytest
 
-from tests.tui.engines.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3
-from tests.tui.engines.erlang.rabbitmq.recorded import findings_for, load, replay, replay_node
+from tests.tui.engines.erlang.rabbitmq.brokers import MQ1, MQ2, MQ3, NAMES
+from tests.tui.engines.erlang.rabbitmq.recorded import (
+    evidence_for,
+    findings_for,
+    load,
+    replay,
+    replay_node,
+)
+from tests.tui.engines.erlang.scenarios import SLOW_SERVER
+from tui.engines.erlang.dist.terms import Atom, Map, Pid, encode_term
+from tui.engines.erlang.replies import UnreachableNodes
 from tui.engines.erlang.runtime_state import Distribution
 from tui.status.text.finding_text import describe
 
+NO_MAJORITY = [("no-queue-majority", MQ2, MQ3), ("no-metadata-majority", MQ2, MQ3)]
 EXPECTED = {
     "healthy": [],
     "alarms": [("memory-alarm", MQ2), ("disk-alarm", MQ3)],
     "maintenance": [("maintenance", MQ3)],
-    "two_stopped": [("no-queue-majority", MQ2, MQ3), ("stopped", MQ2, MQ3)],
+    "two_stopped": [*NO_MAJORITY, ("stopped", MQ2, MQ3)],
     "minority_paused": [("paused", MQ3)],
     "partitioned": [("partitioned", MQ1, MQ2, MQ3)],
     "one_down": [("node-down", MQ3)],
     "last_node_paused": [("paused", MQ1), ("node-down", MQ2, MQ3)],
+    "khepri_healthy": [],
+    "khepri_suspended": [("listener-closed", MQ2)],
+    "khepri_two_down": [*NO_MAJORITY, ("node-down", MQ2, MQ3)],
 }
+ORDERS = (Atom("resource"), b"/", Atom("queue"), b"orders")
+RAFT_NAME = Atom("%2F_orders")
+QUEUES, RAFT = "ets:select(rabbit_khepri_queue", "ets:select(ra_state"
 
 
 def summary(answers):
@@ -42,20 +58,120 @@ async def test_wording():
     assert f"{text}\n" == Path(__file__).with_name("findings.txt").read_text()
 
 
-async def test_queues_lose_their_majority_when_two_members_are_down():
-    last = (await replay("healthy"))[MQ1]._replace(
-        connected=frozenset(), mnesia_nodes=frozenset([MQ1])
-    )
+def rows(*terms):
+    return [*terms], Atom("$end_of_table")
+
+
+async def replay_with(state, name, prefix, response):
+    """Replay one broker with another response to the first call that starts with `prefix`."""
+    responses = load(state)[name]
+    call = next(call for call in responses if call.startswith(prefix))
+    return await replay_node(name, responses | {call: encode_term(response).hex()})
+
+
+def requirements(answers):
+    return {r.subject: (r.needed, *r.nodes) for r in evidence_for(answers).requirements}
+
+
+@pytest.mark.parametrize("state", EXPECTED)
+async def test_members_are_known_and_every_response_is_understood(state):
+    assert evidence_for(await replay(state)).members == NAMES
+    assert not [s for name, raw in load(state).items() if (s := (await replay_node(name, raw))[1])]
+
+
+async def test_evidence_states_what_each_type_of_queue_needs():
+    both = {
+        "stream `events`": (2, *NAMES),
+        "quorum queue `orders`": (2, *NAMES),
+        "the stream coordinator": (2, *NAMES),
+        "client connections": (1, *NAMES),
+    }
+    assert requirements(await replay("healthy")) == both | {
+        "classic queue `jobs`": (1, MQ1),
+        "mirrored queue `mirrored`": (1, *NAMES),
+        "the majority for pause_minority": (2, *NAMES),
+    }
+    assert requirements(await replay("khepri_healthy")) == both | {
+        "classic queue `jobs` and classic queue `mirrored`": (1, MQ1),
+        "the metadata store": (2, *NAMES),
+    }
+
+
+async def test_drained_broker_and_blocked_publishers_are_not_usable():
+    drained = requirements(await replay("maintenance"))
+    assert drained["quorum queue `orders`"] == (2, MQ1, MQ2)
+    assert drained["client connections"] == (1, MQ1, MQ2)
+    assert requirements(await replay("alarms"))["publishing"] == (1,)
+
+
+async def test_pause_if_all_down_needs_one_of_its_nodes():
+    setting = Atom("ok"), (Atom("pause_if_all_down"), [Atom(MQ2)], Atom("ignore"))
+    answers = await replay("healthy")
+    answers[MQ1], _ = await replay_with("healthy", MQ1, "application:get_env(rabbit,cl", setting)
+    assert requirements(answers)["the nodes for pause_if_all_down"] == (1, MQ2)
+
+
+async def test_migration_to_khepri_needs_every_broker():
+    answers = await replay("healthy")
+    answers[MQ1] = with_broker(answers[MQ1], store="migrating")
+    assert requirements(answers)["the migration to Khepri"] == (3, *NAMES)
+
+
+@pytest.mark.parametrize(
+    ("row", "expected", "is_operation"),
+    [
+        (("follower", "promotable"), (2, MQ1, MQ2), True),
+        (("follower", "non_voter"), (2, MQ1, MQ2), False),
+        (("receive_snapshot", "voter"), (2, MQ1, MQ2), True),
+        (("follower",), (2, *NAMES), False),
+    ],
+)
+async def test_only_voters_that_have_caught_up_are_usable(row, expected, is_operation):
+    answers = await replay("khepri_healthy")
+    others = [
+        (Atom(n), Atom("follower")) for n in ("rabbitmq_metadata", "rabbit_stream_coordinator")
+    ]
+    response = rows((RAFT_NAME, *map(Atom, row)), *others)
+    answers[MQ3], skipped = await replay_with("khepri_healthy", MQ3, RAFT, response)
+    found = requirements(answers)
+    assert (found["quorum queue `orders`"], skipped, summary(answers)) == (expected, {}, [])
+    assert (f"the recovery of replicas on {MQ3}" in found) == is_operation
+
+
+async def test_members_of_a_queue_can_be_a_map():
+    members = Map(tuple((Atom(name), b"uid") for name in NAMES))
+    response = rows((ORDERS, Atom("rabbit_quorum_queue"), (RAFT_NAME, Atom(MQ1)), members))
+    last, skipped = await replay_with("khepri_two_down", MQ1, QUEUES, response)
     finding = findings_for({MQ1: last})[0]
     assert (finding.subcode, finding.must_start) == ("rabbitmq-no-queue-majority", (MQ2, MQ3))
-    assert [name in finding.impact for name in ("orders", "events", "jobs")] == [True, True, False]
+    assert "orders" in finding.impact
+    assert not skipped
 
 
-async def test_quorum_queue_whose_replicas_stopped_on_running_brokers_is_reported():
+async def test_classic_queue_is_unavailable_without_its_broker_but_a_mirrored_queue_is_not():
+    answers = {
+        name: state._replace(connected=state.connected - {MQ1})
+        for name, state in (await replay("healthy")).items()
+        if name != MQ1
+    }
+    assert summary(answers) == [("queue-down", MQ1), ("node-down", MQ1)]
+    assert "mirrored" not in findings_for(answers)[0].impact
+
+
+async def test_crashed_classic_queue_is_reported():
+    responses = load("khepri_healthy")[MQ1]
+    classic = [call for call in responses if call.startswith(QUEUES)][-1]
+    response = rows((ORDERS, Pid(Atom(MQ1), 1, 0, 1), [], [], Atom("crashed")))
+    answers = await replay("khepri_healthy")
+    answers[MQ1], _ = await replay_node(MQ1, responses | {classic: encode_term(response).hex()})
+    assert summary(answers) == [("queue-down", MQ1)]
+
+
+async def test_replicas_that_stopped_on_running_brokers_are_reported():
     answers = await replay("healthy")
-    answers[MQ2] = with_broker(answers[MQ2], replicas=frozenset())
-    assert summary(answers) == []
-    answers[MQ3] = with_broker(answers[MQ3], replicas=frozenset())
+    answers[MQ2] = with_broker(answers[MQ2], impaired={RAFT_NAME: "stopped"})
+    assert summary(answers) == [("replica-stopped", MQ2)]
+    answers[MQ3] = with_broker(answers[MQ3], impaired={RAFT_NAME: "stopped"})
     assert summary(answers) == [("no-queue-majority", MQ2, MQ3)]
 
 
@@ -63,8 +179,28 @@ async def test_broker_that_has_not_joined_the_cluster_is_reported():
     answers = await replay("healthy")
     lone = frozenset(["mq4@localhost"])
     alone = answers[MQ1]._replace(connected=frozenset(), mnesia_nodes=lone)
-    answers["mq4@localhost"] = with_broker(alone, members=lone, queues=frozenset())
+    answers["mq4@localhost"] = with_broker(alone, members=lone, replica_sets=frozenset())
     assert summary(answers) == [("other-cluster", "mq4@localhost")]
+
+
+async def test_member_that_has_lost_its_disk_is_reported_and_not_usable():
+    answers = await replay("khepri_healthy")
+    emptied = answers[MQ3]._replace(named=False)
+    answers[MQ3] = with_broker(emptied, members=frozenset([MQ3]), replica_sets=frozenset())
+    assert summary(answers) == [("other-cluster", MQ3)]
+    assert requirements(answers)["the metadata store"] == (2, MQ1, MQ2)
+
+
+async def test_backlog_of_a_working_broker_is_not_blamed_during_an_outage():
+    answers = await replay("khepri_two_down")
+    answers[MQ1] = answers[MQ1]._replace(processes=(SLOW_SERVER,))
+    assert summary(answers) == EXPECTED["khepri_two_down"]
+
+
+async def test_start_is_demanded_only_for_a_broker_that_is_known_to_have_exited():
+    silent = UnreachableNodes(down_members=frozenset([MQ2, MQ3]))
+    findings = findings_for(await replay("khepri_two_down"), silent)
+    assert [finding.must_start for finding in findings] == [(), (), ()]
 
 
 async def test_commands_for_long_names_have_the_option():
@@ -73,9 +209,43 @@ async def test_commands_for_long_names_have_the_option():
     assert f"--longnames -n {MQ3}" in findings_for(answers)[0].next_step
 
 
-@pytest.mark.parametrize("failing", ["rabbit_alarm:", "ets:select(rabbit_"])
-async def test_failed_read_is_a_skipped_check(failing):
-    responses = load("healthy")[MQ1]
-    assert not (await replay_node(MQ1, responses))[1]
-    remaining = {call: raw for call, raw in responses.items() if not call.startswith(failing)}
-    assert len((await replay_node(MQ1, remaining))[1]) == 1
+@pytest.mark.parametrize("state", ["healthy", "khepri_healthy"])
+async def test_each_missing_or_unknown_response_is_a_skipped_check(state):
+    responses = load(state)[MQ1]
+    unused = ("erlang:", "ets:select(mnesia_gvar", "rabbit:is_booting")
+    if state == "khepri_healthy":
+        unused += ("application:get_env(rabbit,cluster_partition_handling",)
+    for call in (call for call in responses if not call.startswith(unused)):
+        for raw in ("", encode_term((Atom("ok"), Atom("novel"))).hex()):
+            assert (await replay_node(MQ1, responses | {call: raw}))[1], call
+
+
+@pytest.mark.parametrize(
+    ("call", "response"),
+    [
+        (QUEUES, rows(Atom("unknown"))),
+        (QUEUES, rows((ORDERS, Atom("rabbit_novel_queue"), (RAFT_NAME, Atom(MQ1)), [Atom(MQ1)]))),
+        (QUEUES, rows((ORDERS, Atom("rabbit_quorum_queue"), (RAFT_NAME, Atom(MQ1)), Atom("EXIT")))),
+        (RAFT, rows((RAFT_NAME, Atom("novel"), Atom("voter")))),
+        (RAFT, rows((RAFT_NAME, Atom("follower"), Atom("novel")))),
+        ("ets:select(ra_leaderboard", []),
+        ("application:get_key", (Atom("ok"), [*b"4.4.0"])),
+        ("application:get_key", (Atom("ok"), [*b"5.0.1"])),
+    ],
+)
+async def test_unknown_row_or_version_is_a_skipped_check(call, response):
+    assert len((await replay_with("khepri_healthy", MQ1, call, response))[1]) == 1
+
+
+async def test_virtual_host_that_is_down_is_reported():
+    response = Atom("value"), ([b"/", b"shop"], [Atom("true"), Atom("false")]), []
+    answers = await replay("healthy")
+    answers[MQ3], _ = await replay_with("healthy", MQ3, "erl_eval", response)
+    assert summary(answers) == [("vhost-down", MQ3)]
+    assert findings_for(answers)[0].next_step.endswith("restart_vhost -p shop")
+
+
+async def test_unknown_alarm_is_an_alarm():
+    answers = await replay("healthy")
+    answers[MQ2], _ = await replay_with("healthy", MQ2, "rabbit_alarm", [(Atom("novel"), [])])
+    assert summary(answers) == [("other-alarm", MQ2)]

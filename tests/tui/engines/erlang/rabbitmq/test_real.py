@@ -2,6 +2,7 @@
 
 import os
 import re
+from functools import partial
 from random import Random
 from time import monotonic
 
@@ -9,7 +10,15 @@ import pytest
 
 from tests.tui.engines.erlang.connecting import opened
 from tests.tui.engines.erlang.polling import until
-from tests.tui.engines.erlang.rabbitmq.brokers import HAS_RABBITMQ, MQ1, MQ2, MQ3, NAMES, Brokers
+from tests.tui.engines.erlang.rabbitmq.brokers import (
+    HAS_RABBITMQ,
+    HAS_RABBITMQ_4,
+    MQ1,
+    MQ2,
+    MQ3,
+    NAMES,
+    Brokers,
+)
 from tests.tui.engines.erlang.rabbitmq.recorded import record_node, save
 from tui.engines.erlang.client import CallOptions, ErlangNode
 
@@ -17,20 +26,30 @@ pytestmark = [
     pytest.mark.real,
     pytest.mark.slow,
     pytest.mark.timeout(400),
-    pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed"),
 ]
 DECLARE = (
     '[rabbit_amqqueue:declare(rabbit_misc:r(<<"/">>, queue, Name), true, false, '
     '[{<<"x-queue-type">>, longstr, Type}], none, <<"test">>) || {Name, Type} <- '
-    '[{<<"orders">>, <<"quorum">>}, {<<"events">>, <<"stream">>}, {<<"jobs">>, <<"classic">>}]], ok'
+    '[{<<"orders">>, <<"quorum">>}, {<<"events">>, <<"stream">>}, {<<"jobs">>, <<"classic">>}, '
+    '{<<"mirrored">>, <<"classic">>}]], ok'
+)
+MIRROR = (
+    'rabbit_policy:set(<<"/">>, <<"ha">>, <<"mirrored">>, [{<<"ha-mode">>, <<"all">>}], 0, '
+    '<<"queues">>, <<"test">>)'
+)
+STOP_VHOST = (
+    "rabbit_vhosts:disable_reconciliation(), "
+    '[Row] = ets:lookup(rabbit_vhost_sup_sup, <<"/">>), '
+    "supervisor:terminate_child(rabbit_vhost_sup_sup, element(4, Row))"
 )
 
 
 @pytest.fixture
-async def brokers(tmp_path):
-    cluster = Brokers(tmp_path)
+async def brokers(tmp_path, uses_khepri):
+    cluster = Brokers(tmp_path, uses_khepri)
     try:
         await cluster.start()
+        assert uses_khepri or await cluster.evaluate(MQ1, MIRROR) == "ok"
         assert await cluster.evaluate(MQ1, DECLARE) == "ok"
         yield cluster
     finally:
@@ -47,25 +66,57 @@ async def record(brokers, state, names):
     save(state, responses)
 
 
-async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers):
-    async def expect(*subcodes, state=""):
-        """Wait for exactly these alarms, and return the first."""
+async def expect_alarms(brokers, adapter, *subcodes, state=""):
+    """Wait for exactly these alarms, and return the first."""
 
-        def matches(poll):
-            assert not any("mnesia" in str(finding).lower() for finding in poll.findings)
-            found = [f.subcode.removeprefix("rabbitmq-") for f in poll.findings if f.alarm]
-            return found == list(subcodes) and not poll.unsettled and not poll.skipped_checks
+    def matches(poll):
+        assert not any("mnesia" in str(finding).lower() for finding in poll.findings)
+        found = [f.subcode.removeprefix("rabbitmq-") for f in poll.findings if f.alarm]
+        is_recovering = any(each.kind == "operation" for each in poll.evidence.requirements)
+        is_settled = (
+            not poll.unsettled and not poll.skipped_checks and (subcodes or not is_recovering)
+        )
+        return found == list(subcodes) and is_settled
 
-        poll = await until(adapter, matches)
-        if state and os.environ.get("RECORD_RABBITMQ"):
-            await record(brokers, state, [name for name in NAMES if name not in poll.silent])
-        return poll.findings[0] if subcodes else None
+    poll = await until(adapter, matches)
+    assert poll.evidence.members == NAMES
+    if state and os.environ.get("RECORD_RABBITMQ"):
+        await record(brokers, state, [name for name in NAMES if name not in poll.silent])
+    return poll.findings[0] if subcodes else None
 
-    async def follow_advice(finding):
-        command = re.search(r"rabbitmq(ctl|-\w+) -n .*", finding.next_step)
-        assert await brokers.run_command(command[0]) == 0
 
+async def run_advice(brokers, finding):
+    command = re.search(r"rabbitmq(ctl|-\w+) -n [^;]*", finding.next_step)
+    assert await brokers.run_command(command[0]) == 0
+
+
+@pytest.mark.skipif(not HAS_RABBITMQ_4, reason="RABBITMQ_4 names no conda environment")
+@pytest.mark.parametrize("uses_khepri", [True])
+async def test_members_and_failures_are_found_with_khepri(brokers):
     async with opened(brokers.address(MQ1)) as adapter:
+        expect = partial(expect_alarms, brokers, adapter)
+        await until(adapter, lambda poll: len(poll.rows) == 3)
+        await expect(state="khepri_healthy")
+
+        await brokers.evaluate(MQ2, "rabbit_maintenance:suspend_all_client_listeners()")
+        await run_advice(brokers, await expect("listener-closed", state="khepri_suspended"))
+        await brokers.evaluate(MQ3, STOP_VHOST)
+        await run_advice(brokers, await expect("vhost-down"))
+        await expect()
+
+    brokers.servers[MQ2].kill()
+    brokers.servers[MQ3].kill()
+    async with opened(brokers.address(MQ1)) as adapter:  # It has never seen the dead brokers.
+        subcodes = ("no-queue-majority", "no-metadata-majority", "node-down")
+        await expect_alarms(brokers, adapter, *subcodes, state="khepri_two_down")
+
+
+@pytest.mark.skipif(not HAS_RABBITMQ, reason="Debian's rabbitmq-server is not installed")
+@pytest.mark.parametrize("uses_khepri", [False])
+async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers):
+    follow_advice = partial(run_advice, brokers)
+    async with opened(brokers.address(MQ1)) as adapter:
+        expect = partial(expect_alarms, brokers, adapter)
         await until(adapter, lambda poll: len(poll.rows) == 3)
         await expect(state="healthy")
 
@@ -80,8 +131,8 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
 
         for name in (MQ2, MQ3):
             await brokers.evaluate(name, "rabbit:stop()")
-        await expect("no-queue-majority", "stopped", state="two_stopped")
-        await follow_advice((await adapter.look(0)).findings[1])
+        await expect("no-queue-majority", "no-metadata-majority", "stopped", state="two_stopped")
+        await follow_advice((await adapter.look(0)).findings[2])
         await expect()
 
         await brokers.cut_off(MQ3)
@@ -96,6 +147,7 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         partition = await expect("partitioned", state="partitioned")
         await brokers.reconnect(MQ3)
         await follow_advice(partition)
+        await brokers.evaluate(MQ3, "rabbit:stop(), rabbit:start()")
         await expect()
 
         await brokers.evaluate(MQ1, handling.format("pause_minority"))

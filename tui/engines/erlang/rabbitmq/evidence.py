@@ -1,0 +1,74 @@
+"""States what each part of a RabbitMQ cluster needs in order to work."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.values.evidence import Evidence, Requirement, RequirementKind
+from cluster.values.members import NOBODY
+from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.state import ReplicaSet
+
+NAMED_QUEUES_MAX: Final = 2
+
+
+def format_replica_sets(replica_sets: Sequence[ReplicaSet]) -> str:
+    """Format the first few queues with their type, followed by the number of remaining queues."""
+    labels = [
+        (f"{each.kind} `{each.name}`" if each.name else each.kind)
+        + (f" in vhost `{each.virtual_host}`" if each.virtual_host not in ("", "/") else "")
+        for each in replica_sets[:NAMED_QUEUES_MAX]
+    ]
+    remaining = len(replica_sets) - len(labels)
+    return f"{', '.join(labels)} and {remaining:,} more" if remaining else " and ".join(labels)
+
+
+def broker_evidence(cluster: BrokerCluster) -> Evidence:
+    """Return the members of the cluster and its requirements. Queues that have the same
+    requirement share one entry.
+    """
+    groups: dict[Requirement, list[ReplicaSet]] = {}
+    for replicas, usable, needed in cluster.availability:
+        kind: RequirementKind = "data" if replicas.name else "quorum"
+        leader = replicas.leader if replicas.leader in usable and len(usable) > 1 else NOBODY
+        key = Requirement(kind, replicas.kind, tuple(sorted(usable)), needed, leader=leader)
+        groups.setdefault(key, []).append(replicas)
+    requirements = (
+        replace(key, subject=f"{'' if key.kind == 'data' else 'the '}{format_replica_sets(sets)}")
+        for key, sets in groups.items()
+    )
+    return Evidence(
+        tuple(sorted(cluster.members)),
+        (*requirements, *dict.fromkeys(_broker_requirements(cluster))),
+        "publishers and consumers",
+    )
+
+
+def _broker_requirements(cluster: BrokerCluster) -> Iterator[Requirement]:
+    """Yield the requirements that follow from each broker's settings and operations in progress."""
+    sides = [cluster.serving_peers(name) & cluster.members for name in cluster.serving]
+    running = tuple(sorted(max(sides, key=len, default=())))
+    refusing = {n for n, b in cluster.brokers.items() if b.in_maintenance or b.closed_ports}
+    yield Requirement("data", "client connections", tuple(n for n in running if n not in refusing))
+    for name in cluster.serving:
+        broker = cluster.brokers[name]
+        if any(alarm.resource in ("memory", "disk") for alarm in broker.alarms):
+            yield Requirement("data", "publishing", ())
+        if broker.store == "migrating":
+            yield Requirement("operation", "the migration to Khepri", running, len(running))
+        if broker.partition_handling == "pause_minority":
+            majority = len(cluster.members) // 2 + 1
+            yield Requirement("quorum", "the majority for pause_minority", running, majority)
+        if preferred := broker.preferred_nodes & cluster.members:
+            nodes = tuple(sorted(preferred.intersection(running)))
+            yield Requirement("quorum", "the nodes for pause_if_all_down", nodes)
+        recovering = {
+            raft for raft, why in broker.impaired.items() if why in ("recovering", "joining")
+        }
+        if recovering:
+            leaders = {each.leader for each in broker.replica_sets if each.raft_name in recovering}
+            nodes = tuple(sorted(leaders.intersection(running) | {name}))
+            yield Requirement("operation", f"the recovery of replicas on {name}", nodes, len(nodes))

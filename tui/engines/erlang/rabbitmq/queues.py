@@ -1,0 +1,89 @@
+"""Parses the rows of RabbitMQ's tables of queues and Raft processes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.members import NOBODY, NodeId
+from tui.engines.erlang.dist.terms import Atom, Map, Pid, Term
+from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
+from tui.engines.erlang.rabbitmq.state import Impairment, ReplicaSet
+from tui.engines.erlang.replies import as_pids, node_names
+
+_RAFT_STATES: Final[dict[Term, Impairment | None]] = {
+    Atom("leader"): None,
+    Atom("follower"): None,
+    **dict.fromkeys(map(Atom, ("pre_vote", "candidate", "await_condition")), "recovering"),
+    **dict.fromkeys(map(Atom, ("recover", "recovered", "receive_snapshot")), "recovering"),
+    **dict.fromkeys(map(Atom, ("terminating_leader", "terminating_follower")), "stopped"),
+}
+
+
+def parse_queue(row: object) -> ReplicaSet | None:
+    """Parse a row that `match_specs` selects. Return None if its form or queue type is unknown."""
+    match row:
+        case (("resource", bytes(host), "queue", bytes(name)), *fields):
+            queue = _parse_replicas(fields)
+        case _:
+            return None
+    if queue is None or not queue.members:
+        return None
+    return queue._replace(
+        virtual_host=host.decode(errors="replace"), name=name.decode(errors="replace")
+    )
+
+
+def _parse_replicas(fields: object) -> ReplicaSet | None:
+    match fields:
+        case ["rabbit_quorum_queue", (Atom() as raft_name, Atom() as leader), members]:
+            return ReplicaSet(
+                "quorum queue", _members(members), NodeId(str(leader)), str(raft_name)
+            )
+        case ["rabbit_stream_queue", writer, members]:
+            leader = NodeId(str(writer.node)) if isinstance(writer, Pid) else NOBODY
+            return ReplicaSet("stream", _members(members), leader)
+        case [Pid() as process, mirrors, synchronized, ("live" | "crashed" | "stopped") as state]:
+            nodes = node_names([pid.node for pid in (process, *as_pids(synchronized))])
+            kind = "mirrored queue" if as_pids(mirrors) else "classic queue"
+            return ReplicaSet(kind, nodes, NodeId(str(process.node)), is_live=state == "live")
+        case _:
+            return None
+
+
+def _members(nodes: Term) -> frozenset[NodeId]:
+    """Parse a list of nodes, or the map from node to UID that RabbitMQ 4.3 stores."""
+    return node_names([node for node, _ in nodes.pairs] if isinstance(nodes, Map) else nodes)
+
+
+def parse_raft_group(row: object) -> ReplicaSet | None:
+    """Parse a row of `ra_leaderboard`. Return None if its form is unknown."""
+    match row:
+        case (Atom() as name, leader, [_, *_] as servers):
+            nodes = frozenset(map(_node_of, servers))
+            kind = "metadata store" if name == KHEPRI else "stream coordinator"
+            return None if NOBODY in nodes else ReplicaSet(kind, nodes, _node_of(leader), str(name))
+        case _:
+            return None
+
+
+def _node_of(server: object) -> NodeId:
+    match server:
+        case (_, Atom() as node):
+            return NodeId(str(node))
+        case _:
+            return NOBODY
+
+
+def parse_raft_process(row: object) -> tuple[str, Impairment | None] | None:
+    """Return the name and impairment in a row of `ra_state`, or None if the row is unknown."""
+    match row:
+        case (Atom() as name, _, ("promotable" | "non_voter") as membership):
+            return str(name), "joining" if membership == "promotable" else "non-voting"
+        case (Atom() as name, Atom() as state) | (
+            Atom() as name,
+            Atom() as state,
+            "voter" | "unknown",
+        ) if state in _RAFT_STATES:
+            return str(name), _RAFT_STATES[state]
+        case _:
+            return None
