@@ -1,0 +1,225 @@
+"""The drill for RabbitMQ: three brokers with one queue of each type, and no plugins.
+
+`--server` names a prefix such as a conda environment, which contains Erlang and lib/rabbitmq.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import shutil
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from functools import partial
+from importlib.util import find_spec
+from pathlib import Path
+from time import sleep
+from typing import ClassVar, Final
+
+from tests.bench.drills.faults import Fault
+from tests.bench.drills.rig import WORK, RigError, in_parallel, until
+from tests.bench.drills.system import BeyondRepairError, Json, Request, Switch, System
+
+_DEBIAN_SERVER: Final = Path("/usr/lib/rabbitmq/bin/rabbitmq-server")
+_COOKIE: Final = "drill"
+_COOKIE_FILE: Final = WORK / ".erlang.cookie"
+_BACKUP: Final = WORK / "backup"
+_MESSAGES: Final = 1_500
+"""Number of messages in each new queue, so that reads find one while publishers are blocked."""
+_CONFIGURATION: Final = "loopback_users = none\nnet_ticktime = 5\n"
+_VM_OPTIONS: Final = "+S 1:1 +SDcpu 1 +sbwt none +sbwtdcpu none +sbwtdio none"
+_QUEUES: Final = {"orders": "quorum", "events": "stream", "jobs": "classic"}
+"""The type of each queue. The classic queue is on node 1, so only the other nodes can be spared."""
+_MIRROR: Final = (
+    'rabbit_policy:set(<<"/">>, <<"ha">>, <<"^mirrored$">>, [{<<"ha-mode">>, <<"all">>}, '
+    '{<<"ha-sync-mode">>, <<"automatic">>}], 0, <<"queues">>, <<"drill">>)'
+)
+_IS_WHOLE: Final = """
+    Local = fun(Name) -> lists:member(element(2, hd(ets:lookup(ra_state, Name))), [leader, follower]) end,
+    Mirrors = [length(element(9, Q)) || Q <- rabbit_amqqueue:list(), element(11, Q) /= undefined],
+    rabbit:is_running() andalso length(nodes()) == 2 andalso rabbit_alarm:get_alarms() == []
+    andalso length(rabbit_nodes:all_running()) == 3 andalso rabbit_node_monitor:partitions() == []
+    andalso lists:all(Local, ['%2F_orders', rabbit_stream_coordinator])
+    andalso lists:all(Local, [rabbitmq_metadata || whereis(mnesia_sup) == undefined])
+    andalso length(supervisor:which_children(osiris_server_sup)) == 1 andalso Mirrors -- [2] == []
+"""
+
+
+class Drill(System):
+    detection_s = 4.0
+    recovery_s = 90.0
+    settings = (
+        "pika publishes persistent messages with confirms to a quorum queue, a stream, a classic "
+        "queue and, before 4.0, a mirrored queue, reads from each, and declares an exchange. "
+        "net_ticktime is 5 s."
+    )
+    status_options: ClassVar[Sequence[str]] = ("--cookie", str(_COOKIE_FILE))
+    _queues: Mapping[str, str] = _QUEUES
+
+    @classmethod
+    def is_installed(cls) -> bool:
+        return bool(_DEBIAN_SERVER.exists() and shutil.which("erl_call") and find_spec("pika"))
+
+    def version(self) -> str:
+        return "RabbitMQ " + self._evaluate(1, "list_to_atom(rabbit_misc:version())").strip("'")
+
+    def create(self) -> None:
+        """Form the cluster once, and afterwards restore its disks, which saves two restarts."""
+        if not _BACKUP.exists():
+            self._form_cluster()
+            for node in self.rig.nodes:
+                self.rig.pause(node)
+            for node in self.rig.nodes:
+                shutil.copytree(self.rig.disk(node), _BACKUP / str(node))
+                self.rig.resume(node)
+            return
+        for node in self.rig.nodes:
+            shutil.copytree(_BACKUP / str(node), self.rig.disk(node), dirs_exist_ok=True)
+            self.start(node)
+        in_parallel(self._await_boot, self.rig.nodes)
+
+    def _form_cluster(self) -> None:
+        from tests.bench.drills.amqp import Session, attempt
+
+        for name, text in ((_COOKIE_FILE.name, _COOKIE), ("plugins", "[]."), ("env", "")):
+            (WORK / name).write_text(text)
+        (WORK / "rabbitmq.conf").write_text(_CONFIGURATION)
+        _COOKIE_FILE.chmod(0o600)
+        for node in self.rig.nodes:
+            self.start(node)
+        in_parallel(self._await_boot, self.rig.nodes)
+        has_mirrors = self.version().startswith("RabbitMQ 3.")
+        join = "rabbit_mnesia:join_cluster" if has_mirrors else "rabbit_db_cluster:join"
+        for node in self.rig.nodes[1:]:
+            self._evaluate(
+                node, f"rabbit:stop(), ok = {join}({self.name(1)}, disc), rabbit:start()"
+            )
+        if has_mirrors:
+            self._evaluate(1, _MIRROR)
+            self._queues = _QUEUES | {"mirrored": "classic"}
+
+        async def fill(queue: str, session: Session) -> None:
+            await session.declare_queue(queue, {"x-queue-type": self._queues[queue]})
+            await session.publish(queue, _MESSAGES)
+
+        for queue in self._queues:
+            host = self.rig.host(1 if queue == "jobs" else 2)
+            if error := asyncio.run(attempt(host, partial(fill, queue), 60)):
+                raise RigError(f"cannot fill {queue}: {error}")
+
+    def start(self, node: int) -> None:
+        server = f"{self.server}/lib/rabbitmq/sbin/rabbitmq-server"
+        settings = {
+            "NODENAME": self.name(node),
+            "CONFIG_FILE": f"{WORK}/rabbitmq.conf",
+            "CONF_ENV_FILE": f"{WORK}/env",
+            "ENABLED_PLUGINS_FILE": f"{WORK}/plugins",
+            "MNESIA_BASE": str(self.rig.disk(node)),
+            "LOG_BASE": str(self.rig.home(node)),
+            "LOGS": "-",
+            "SERVER_ADDITIONAL_ERL_ARGS": _VM_OPTIONS,
+        }
+        environment = {f"RABBITMQ_{name}": value for name, value in settings.items()}
+        environment |= {"RUNNING_UNDER_SYSTEMD": "1", "ERL_CRASH_DUMP_SECONDS": "0"}
+        self.rig.spawn(
+            node, [server if self.server else _DEBIAN_SERVER], environment | self._environment()
+        )
+
+    def address(self, nodes: Sequence[int]) -> str:
+        return "erlang://" + ",".join(map(self.name, nodes))
+
+    def name(self, node: int) -> str:
+        return f"rabbit@n{node}"
+
+    def requests(self, node: int) -> list[Request]:
+        from tests.bench.drills.amqp import Session, attempt
+
+        async def send(request: Request, session: Session) -> None:
+            if request.subject == "metadata":
+                await session.change_metadata()
+            elif request.operation == "write":
+                await session.publish(request.subject)
+            elif self._queues[request.subject] == "stream":
+                await session.read_stream(request.subject)
+            else:
+                await session.get(request.subject)
+
+        async def send_all() -> list[str]:
+            host = self.rig.host(node)
+            return await asyncio.gather(*(attempt(host, partial(send, each)) for each in planned))
+
+        planned = [Request(operation, q) for operation in ("read", "write") for q in self._queues]
+        planned.append(Request("write", "metadata"))
+        errors = asyncio.run(send_all())
+        return [each._replace(error=error) for each, error in zip(planned, errors, strict=True)]
+
+    def switches(self) -> Mapping[str, Switch]:
+        def calls(on: str, off: str) -> Switch:
+            return Switch(
+                partial(self._evaluate, expression=on), partial(self._evaluate, expression=off)
+            )
+
+        watermark = "vm_memory_monitor:set_vm_memory_high_watermark({})"
+        return {
+            "memory-alarm": calls(watermark.format("{absolute, 1}"), watermark.format("0.6")),
+            "maintenance": calls("rabbit_maintenance:drain()", "rabbit_maintenance:revive()"),
+            "stop-app": calls("rabbit:stop()", "spawn(rabbit, start, []), ok"),
+            "suspend-listeners": calls(
+                "rabbit_maintenance:suspend_all_client_listeners()",
+                "rabbit_maintenance:resume_all_client_listeners()",
+            ),
+        }
+
+    def is_whole(self) -> bool:
+        return all(self._evaluate(node, _IS_WHOLE, 20) == "true" for node in self.rig.nodes)
+
+    def await_detection(self, faults: Sequence[Fault]) -> None:
+        """Wait for the boot on an empty disk, or for the ticks that reveal a silent peer."""
+        for fault in faults:
+            if fault.kind == "empty-disk" and fault.nodes[0] in self.rig.running():
+                with suppress(RigError):  # The broker might exit or hang, which `status` must show.
+                    self._await_boot(fault.nodes[0], 40)
+        kinds = {fault.kind for fault in faults}
+        if kinds & {"pause", "link", "split"} and "kill" not in kinds:
+            sleep(5)
+
+    def repair(self, faults: Sequence[Fault]) -> None:
+        """Start the dead brokers. Restart those that the faults have left inconsistent."""
+        if any(fault.kind == "empty-disk" for fault in faults):
+            raise BeyondRepairError("a broker has lost its queues and its membership")
+        uses_mnesia = "mirrored" in self._queues
+        damaging = ("full-disk", "pause", "link", "split") if uses_mnesia else ("full-disk",)
+        for node in {n for fault in faults if fault.kind in damaging for n in fault.nodes}:
+            self.rig.kill(node)
+        super().repair(faults)
+        try:
+            in_parallel(self._await_boot, self.rig.nodes)
+            until(self.is_whole, "the brokers", 45)
+        except RigError as error:
+            raise BeyondRepairError(f"RabbitMQ didn't recover: {error}") from None
+
+    def blamed(self, reason: Json) -> list[str]:
+        """Count every node that a finding names, unless the finding describes a partition."""
+        is_partition = reason["subcode"] in ("rabbitmq-partitioned", "pair-not-connected")
+        return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)
+
+    def _await_boot(self, node: int, within_s: float = 180) -> None:
+        def has_ended() -> bool:
+            has_exited = node not in self.rig.running()
+            return has_exited or self._evaluate(node, "rabbit:is_running()") == "true"
+
+        until(has_ended, f"n{node} to start", within_s)
+
+    def _environment(self) -> dict[str, str]:
+        programs = f"{self.server}/bin:{self.server}/lib/erlang/bin:" if self.server else ""
+        return {"HOME": str(WORK), "PATH": programs + os.environ["PATH"]}
+
+    def _evaluate(self, node: int, expression: str, timeout_s: float = 90) -> str:
+        """Evaluate an expression on a broker, as `rabbitmqctl eval` does at far greater cost."""
+        command = ["erl_call", "-R", "-sname", self.name(node), "-c", _COOKIE, "-e"]
+        reply = self.rig.run(
+            command, env=self._environment(), stdin=f"{expression}.\n", timeout_s=timeout_s
+        ).strip()
+        if not reply.startswith("{ok,"):
+            raise RigError(f"n{node}: {reply[:300]}")
+        return reply.removeprefix("{ok,").removesuffix("}").strip()
