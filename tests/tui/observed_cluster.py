@@ -113,7 +113,7 @@ class ObservedCluster:
                     rows,
                     silent,
                     telling,
-                    evidence=Evidence((*rows, *silent), service=""),
+                    evidence=Evidence(tuple(self.names), service=""),
                     **self.fields,
                 )
             )

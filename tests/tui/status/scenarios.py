@@ -348,6 +348,7 @@ _BUILDERS: dict[str, Callable[[], Moment]] = {
     "removed": lambda: (without(view_at(QUIET), "n5", state=MemberState.REMOVED), QUIET),
     "marked-dead-while-running": _marked_dead_while_running,
     "two-nodes": lambda: _latest(changed(quiet(2), read_quorum=2, write_quorum=2)),
+    "two-of-three-left": lambda: _latest(without(quiet(3), "n3")),
     "three-nodes": lambda: _latest(quiet(3)),
     "all-copying": lambda: _latest(changed(_copying(quiet(4)), started_at=0)),
     "other-secret": lambda: _latest(began_again(N3, refused_at=quiet(3).at - SECOND)),

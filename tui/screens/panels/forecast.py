@@ -317,9 +317,10 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[i
         leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
     due = [_removal_forecast(scene, membership, whose, each) for whose, each in leaving.items()]
     if half_gone and not membership.network_groups:
-        due.append(
-            (scene.now + _UNSCHEDULED_US, Forecast(MOST_BACK, "the missing replicas are rebuilt"))
-        )
+        ring = common_ring(scene.view.nodes, scene.now)
+        has_spare = ring is not None and len(ring.members) > ring.replicas
+        event = "the missing replicas are rebuilt" if has_spare else "dead nodes can leave the ring"
+        due.append((scene.now + _UNSCHEDULED_US, Forecast(MOST_BACK, event)))
     return due
 
 

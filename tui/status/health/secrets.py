@@ -2,8 +2,8 @@
 
 Such nodes are running and reachable, but can't decrypt any packet from their peers. Each node
 reports the addresses whose packets it rejected for this reason. A report counts only while the two
-nodes are on different sides of a split, because nodes that communicate again must have the same
-secret.
+nodes are on different sides of a split or one of them hasn't rejoined, because nodes that communicate
+again must have the same secret.
 """
 
 from __future__ import annotations
@@ -92,9 +92,10 @@ def find_secret_mismatch(
     """Find the nodes that are cut off from the cluster because they use a different secret. Return
     None if there are no such nodes.
     """
-    if not membership.network_groups:
+    groups = membership.network_groups or _groups_of_rejected_restart(view, membership, now)
+    if not groups:
         return None
-    side_of = {name: side for side in membership.network_groups for name in side}
+    side_of = {name: side for side in groups for name in side}
     node_by_address: dict[str, NodeId] = {view.nodes[name].gossip: name for name in side_of}
     refused = {
         side
@@ -105,12 +106,10 @@ def find_secret_mismatch(
     }  # fmt: skip
     if not refused:
         return None
-    largest, second = membership.network_groups[:2]
+    largest, second = groups[:2]
     has_majority = len(largest) > len(second)
     affected_sides = [
-        side
-        for side in membership.network_groups
-        if side in refused and not (has_majority and side is largest)
+        side for side in groups if side in refused and not (has_majority and side is largest)
     ]
     nodes = [view.nodes[name] for name in side_of]
     quorum = max(max(node.read_quorum, node.write_quorum) for node in nodes)
@@ -119,3 +118,24 @@ def find_secret_mismatch(
         largest[0] if has_majority else None,
         all(len(side) < quorum for side in affected_sides),
     )
+
+
+def _groups_of_rejected_restart(
+    view: ClusterView, membership: Agreement, now: int
+) -> tuple[tuple[NodeId, ...], ...]:
+    """Return the nodes that can't rejoin because their packets are rejected, and the other nodes,
+    largest group first. Such a node isn't part of a split until it has suspected its peers.
+    """
+    nodes = [view.nodes[name] for name in membership.observers]
+    rejected = tuple(
+        node.name
+        for peer in nodes
+        if peer.other_secrets
+        for node in nodes
+        if node.started_at > peer.started_at
+        and peer.other_secrets.get(node.gossip, 0) > max(now - LASTS_US, node.started_at)
+        and ((belief := peer.beliefs.get(node.name)) is None or belief.epoch < node.epoch)
+    )
+    inside = tuple(name for name in membership.observers if name not in rejected)
+    outside = tuple(name for name in membership.observers if name in rejected)
+    return tuple(sorted((inside, outside), key=len, reverse=True)) if outside else ()

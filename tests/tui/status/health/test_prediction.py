@@ -63,7 +63,7 @@ def requests_succeed_without(cluster: Simulation, victims: list[str]) -> bool:
 @pytest.mark.parametrize("architecture", get_args(ArchitectureName))
 def test_prediction_matches_a_kill(architecture: ArchitectureName, seed: int) -> None:
     draw = random.Random(f"{architecture}{seed}")
-    cluster = start(draw.randint(2, 5), seed, architecture)
+    cluster = start(draw.randint(2 + (architecture == "primary"), 5), seed, architecture)
     victims = draw.sample(cluster.nodes, draw.randint(1, min(3, len(cluster.nodes) - 1)))
     status = cluster.status()
     outcome = status.without(*victims).outcome

@@ -9,6 +9,7 @@ from tests.tui.status.diagnoses import figures
 from tests.tui.status.scenarios import (
     SCENARIOS,
     began_again,
+    changed,
     quiet,
 )
 from tests.tui.story import SECOND
@@ -56,3 +57,10 @@ def test_a_node_that_restarted_behind_a_broken_network_is_cut_off(name: str) -> 
     report = status(*SCENARIOS[name]())
     assert [node.cut_off for node in report.nodes] == [False, False, True]
     assert not any(node.other_secret for node in report.nodes)
+
+
+def test_a_different_secret_is_reported_before_the_restarted_node_suspects_its_peers() -> None:
+    view, now = SCENARIOS["other-secret"]()
+    view = changed(view, N3, beliefs=quiet(3).nodes[N3].beliefs)
+    assert not agreement(view, now).network_groups
+    assert status(view, now).reasons[0].subcode == "secrets-differ"
