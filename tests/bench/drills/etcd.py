@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import shutil
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
+from urllib.request import urlopen
 
 from tests.bench.drills.faults import Fault
 from tests.bench.drills.rig import Rig, RigError, in_parallel, until
@@ -84,21 +86,18 @@ class Drill(System):
         }
 
     def is_whole(self) -> bool:
-        members = self._json(1, "member", "list")["members"]
-        statuses = [self._json(n, "endpoint", "status")[0]["Status"] for n in self.rig.nodes]
+        statuses = [each["Status"] for each in self._json(1, "endpoint", "status", "--cluster")]
         return (
-            sorted(member.get("name", "") for member in members) == ["n1", "n2", "n3"]
+            len(statuses) == self.node_count
             and len({status.get("leader") for status in statuses}) == 1
             and not any(status.get("errors") for status in statuses)
         )
 
     def is_readable(self, node: int) -> bool:
         """Return whether a member serves clients. A starting member first waits for a quorum."""
-        try:
-            self._etcdctl(node, "get", "constant", "--consistency=s")
-        except RigError:
-            return False
-        return True
+        with suppress(OSError), urlopen(f"http://{self.rig.host(node)}:2379/version", timeout=3):
+            return True
+        return False
 
     def repair(self, faults: Sequence[Fault]) -> None:
         self._options.clear()
@@ -110,7 +109,8 @@ class Drill(System):
             self.rig.empty_disk(node)
         for node in set(members) - set(self.rig.running()):
             self.start(node)
-        until(lambda: self._etcdctl(members[0], "alarm", "disarm") is not None, "a quorum", 60)
+        if any(fault.switch == "quota" for fault in faults):
+            until(lambda: self._etcdctl(members[0], "alarm", "disarm") is not None, "a quorum", 60)
         for node in emptied:
             self._replace(node, members[0])
 
@@ -130,6 +130,7 @@ class Drill(System):
             )
 
         url = self._peer_url(node)
+        until(entry, "the member list", 60)
         change("remove", entry() or "", is_listed=False)
         change("add", f"n{node}", f"--peer-urls={url}", is_listed=True)
         self._options[node] = ("--initial-cluster-state=existing",)

@@ -54,6 +54,8 @@ def skipped_checks(
         if info.get(PAUSE_PROBE) == "denied":
             gaps.setdefault(("write pauses", "PFCOUNT is not permitted"), []).append(name)
     for finding in findings:
+        if finding.code == "began-empty":
+            gaps["data loss", "all masters restarted without data"] = []
         if reason := _UNREAD_REASONS.get(finding.subcode):
             gaps.setdefault((_FROM_INFO, reason), []).extend(finding.nodes)
     for (subject, reason), names in gaps.items():

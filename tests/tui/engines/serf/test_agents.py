@@ -150,7 +150,7 @@ FAILURE_KINDS = {
 
 @pytest.mark.parametrize("scenario", FAILURES)
 def test_failure_has_a_kind(scenario: str) -> None:
-    view, _, failure = result_of(scenario)
+    view, _, failure = result_of(scenario)[:3]
     assert not view.nodes
     assert failure is not None
     assert failure.kind == FAILURE_KINDS[scenario]
@@ -189,13 +189,13 @@ DIAGNOSES = {
 
 @pytest.mark.parametrize("scenario", CLUSTERS)
 def test_diagnosis(scenario: str) -> None:
-    view, now, failure = result_of(scenario)
+    view, now, failure = result_of(scenario)[:3]
     assert failure is None
     assert (reasons(view, now), diagnoses(view)) == DIAGNOSES[scenario]
 
 
 def test_stopped_agent_is_reported_by_its_member_name() -> None:
-    view, now, _ = result_of("stopped, identified by port")
+    view, now, _ = result_of("stopped, identified by port")[:3]
     assert view.nodes[NodeId("s2")].process == "gone"
     assert "127.0.0.1" not in verdict(view, now).whole
     assert "s3" not in verdict(view, now).whole

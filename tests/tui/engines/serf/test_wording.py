@@ -116,7 +116,7 @@ def test_poll_error(scenario):
 
 
 def test_verdict_counts_the_unjoined_agents_that_respond():
-    view, now, _ = result_of("never joined")
+    view, now, _ = result_of("never joined")[:3]
     assert verdict(view, now).text.endswith(" 127.0.0.1:7946. 3 nodes are reachable.")
 
 

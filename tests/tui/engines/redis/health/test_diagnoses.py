@@ -108,7 +108,8 @@ async def test_recent_start_does_not_displace_the_note_about_an_empty_restart(
         node.info["uptime_in_seconds"] = "5" if number >= 3 else "15"
     seen = await observe(cluster)
     assert seen.diagnoses == ["began-empty/all-masters"]
-    assert seen.status.verdict.startswith(seen.finding.impact)
+    assert seen.finding.impact in seen.status.verdict
+    assert (seen.status.fine, seen.status.verified) == (True, False)
 
 
 @pytest.mark.parametrize("keys", ["keys=900,expires=0", "keys=900,expires=900,avg_ttl=86400000"])
