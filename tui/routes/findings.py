@@ -35,10 +35,10 @@ def route_failed_finding(tunnel: Tunnel, last_read_us: int) -> Finding:
     failure, time = tunnel.failure, strftime("%H:%M:%S", localtime(last_read_us / 1e6))
     return Finding(
         "nobody-reports",
-        f"Old view from {time}: {tunnel.name} failed",
+        f"{capitalized(tunnel.name)} failed, so the view is old ({time})",
         failure.detail if failure else "",
         since=last_read_us,
-        short=f"Old view from {time}: the route failed",
+        short=f"The route failed, so the view is old ({time})",
         outlook="masterless is reconnecting" if failure and failure.retry else "",
         subcode=ROUTE_FAILED,
     )

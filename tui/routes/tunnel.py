@@ -24,7 +24,7 @@ from tui.routes.options import AddressMap, HostPort
 
 T = TypeVar("T")
 
-RESTORE_EVERY_S: Final = 1.5
+RESTORE_EVERY_S: Final = 1.0
 """Seconds between the starts of two attempts to restore a route. The attempts overlap, so that one
 that began during the outage doesn't delay the recovery.
 """

@@ -1,12 +1,15 @@
 """Checks that each fault gives the same reason codes directly and through SSH.
 
 Each system is healthy, and then has one node killed, paused and split from the others. The healthy
-cluster is also read over a link with a round-trip time of 80 ms. Exits with 1 after a difference.
+cluster is also read over a link with a round-trip time of 80 ms. Through one forwarded port,
+`status` must suggest a route. Exits with 1 after a difference.
 """
 
 from __future__ import annotations
 
 import argparse
+import re
+import subprocess
 import sys
 from collections.abc import Sequence
 from time import sleep
@@ -20,8 +23,9 @@ from tests.bench.routes import bastion
 from tests.bench.routes.bastion import Laptop, Sshd, codes
 from tests.bench.routes.slow_link import SLOW_ROUTE, start_slow_link
 from tests.bench.routes.systems import SYSTEMS, system_named
+from tests.bench.routes.watching import watching
 
-STATES: Final = ("healthy", "slow-link", "kill", "pause", "split")
+STATES: Final = ("healthy", "slow-link", "one-port", "kill", "pause", "split")
 ATTEMPTS: Final = 6
 
 
@@ -44,6 +48,22 @@ def compare(system: System, laptop: Laptop, state: str) -> bool:
     return False
 
 
+def suggests_route(system: System, laptop: Laptop, state: str) -> bool:
+    """Return whether `status` suggests a route if only the ports of one node are forwarded."""
+    host = system.rig.host(1)
+    address = re.sub(rf"{host}|(?<=@)n1\b", "127.0.0.1", system.address([1]))
+    ports = set(re.findall(r":(\d+) ", system.rig.run(["ss", "-Hltn"], on=1)))
+    forwards = [f"-L{port}:{host}:{port}" for port in ports]
+    with watching(subprocess.Popen(laptop.command("ssh", "-qN", *forwards, "bastion"))):
+        listeners = laptop.command("ss", "-4Hltn")
+        until(lambda: len(system.rig.run(listeners).splitlines()) == len(ports), "the forwards")
+        document = laptop.status(address, *system.status_options)
+    # Serf doesn't announce the RPC address, so only the listed agents are read.
+    is_right = document["exit"] == 0 and ("--via" in document["verdict"] or "serf" in address)
+    print(f"{state}: {'right' if is_right else 'WRONG'}: {document['verdict']}", flush=True)
+    return is_right
+
+
 def run(name: str, states: Sequence[str]) -> bool:
     kind = system_named(name)
     rig = Rig(kind.node_count, kind.disk_mb)
@@ -56,8 +76,10 @@ def run(name: str, states: Sequence[str]) -> bool:
     assert laptop.status(system.address(rig.nodes), *system.status_options)["exit"] == 3
     results, victim = [], rig.nodes[2]
     for state in states:
-        if state in ("healthy", "slow-link"):
-            results.append(compare(system, laptop, state))
+        if state in ("healthy", "slow-link", "one-port"):
+            results.append(
+                (suggests_route if state == "one-port" else compare)(system, laptop, state)
+            )
             continue
         faults = [Fault(state, (victim,))]
         if state == "split":

@@ -70,6 +70,23 @@ def test_erlang_pods_are_the_expected_members(laptop: Laptop, cluster: Kubernete
     assert erlang.name(3) in document["verdict"]
 
 
+def test_erlang_pod_with_a_new_address_is_followed(laptop: Laptop, cluster: Kubernetes) -> None:
+    erlang = Erlang(laptop.rig, None)
+    for node in (1, 2):
+        erlang.start(node)
+        cluster.add_pod(f"cart-{node}", node, "cart")
+    until(lambda: (laptop.rig.home(1) / "peers").read_text() == "1", "the nodes to connect")
+    arguments = ("erlang://shop", *erlang.status_options, *via("cart"), "--watch", "--json")
+    with watching(laptop.start("status", *arguments)) as output:
+        output.wait_for(FINE)
+        laptop.rig.kill(2)
+        cluster.delete_pod("cart-2")
+        output.wait_for('"fine":false')
+        erlang.start(3)
+        cluster.add_pod("cart-2", 3, "cart")
+        output.wait_for(FINE, erlang.name(3))
+
+
 def test_redis_pods_are_followed(laptop: Laptop, cluster: Kubernetes) -> None:
     rig, redis = laptop.rig, RedisMasters(laptop.rig, None)
     redis.joined = 3

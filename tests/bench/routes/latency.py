@@ -25,12 +25,13 @@ import tui.sources.polled, tui.engines.redis.adapter, tui.cli.text.status
 from tui.cli.commands import inspection
 status = inspection.status
 def timed(args):
+    global started_at
     started_at = time.monotonic()
-    code = status(args)
-    print(time.monotonic() - started_at)
-    return code
+    return status(args)
 inspection.status = timed
-sys.exit(masterless.main(["status", "--json", "redis://10.0.0.11:6379", *sys.argv[1:]]))
+code = masterless.main(["status", "--json", "redis://10.0.0.11:6379", *sys.argv[1:]])
+print(time.monotonic() - started_at)
+sys.exit(code)
 """
 
 

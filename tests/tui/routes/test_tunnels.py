@@ -4,15 +4,20 @@ from __future__ import annotations
 
 import json
 import socket
+import ssl
 import sys
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
+from socketserver import BaseRequestHandler, ThreadingTCPServer
+from threading import Thread
 
 import pytest
 
 import masterless
 from cluster.client.routing import current_route
 from cluster.values.members import NodeId
+from tests.api.certificates import certificate
 from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
 from tui.cli import settings
 from tui.routes.diagnostics import SshLog
@@ -107,3 +112,28 @@ async def test_erlang_node_is_read_at_a_host_other_than_its_own(tmp_path: Path) 
         options = f"epmd={fake.epmd}&cookie-file={tmp_path / 'cookie'}"
         result = await read_cluster(f"erlang://n1@127.0.0.1?{options}", 0)
     assert (list(result.view.nodes), result.failure) == ([NodeId(name)], None)
+
+
+@pytest.mark.parametrize("certified", ["127.0.0.2", "127.0.0.1"], ids=["announced", "local"])
+@pytest.mark.parametrize("scheme", ["https", "rediss", "etcds", "cassandras", "couchdbs"])
+def test_tls_verifies_the_announced_name(scheme: str, certified: str, tmp_path: Path) -> None:
+    cert, key = certificate(tmp_path, hosts=[certified])
+    tls, handshakes = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
+    tls.load_cert_chain(cert, key)
+
+    class Handler(BaseRequestHandler):
+        def handle(self) -> None:
+            with suppress(OSError), tls.wrap_socket(self.request, server_side=True):
+                handshakes.append(scheme)
+
+    option = {"https": "", "rediss": f"?ssl_ca_certs={cert}"}.get(scheme, f"?cacert={cert}")
+    trust = scheme == "https" and ssl.create_default_context(cafile=cert)
+    with ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
+        Thread(target=server.serve_forever, args=(0.01,)).start()
+        mapped = {"127.0.0.2:1": str(server.server_address[1])}
+        try:
+            with pytest.raises(masterless.RequestError):
+                masterless.inspect(f"{scheme}://127.0.0.2:1{option}", tls=trust, mapped=mapped)
+        finally:
+            server.shutdown()
+    assert bool(handshakes) == (certified == "127.0.0.2")

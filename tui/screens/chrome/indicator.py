@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 from tui.draw.frame import Button, Frame
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene, clock
+from tui.status.state.observed import is_route_down
 
 _SLOW_PACES: Final = ("⅛", "¼", "½", "0.", "1/")
 """Prefixes of the playback speeds below real time."""
@@ -35,7 +36,7 @@ def playback_indicator(scene: Scene) -> PlaybackIndicator:
         label, role = " FROZEN ", "frozen"
     elif scene.simulated is not None:
         label, role = scene.simulated.label, "notice"
-    elif scene.live:
+    elif scene.live and not is_route_down(scene.view):
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
         label, role = f"{glyphs.silent} NOT LIVE", "warn"

@@ -72,10 +72,14 @@ def is_adapter_detached(view: ClusterView) -> bool:
     return any(finding.code == "nobody-reports" for finding in view.troubles)
 
 
+def is_route_down(view: ClusterView) -> bool:
+    """Return whether the view is old because the route to the cluster has failed."""
+    return any(finding.subcode == ROUTE_FAILED for finding in view.troubles)
+
+
 def live_view_time(view: ClusterView, now: int) -> int:
     """Return the time at which to show a live view. It stands still while the route is down."""
-    is_old = any(finding.subcode == ROUTE_FAILED for finding in view.troubles)
-    return view.at if is_old else max(now, view.at)
+    return view.at if is_route_down(view) else max(now, view.at)
 
 
 # --- rings -----------------------------------------------------------------------------------------
