@@ -71,20 +71,24 @@ class RoutedAdapter:
     async def look(self, every_us: int) -> Poll:
         tunnel, deadline, earlier = self._tunnel, monotonic() + HOLD_MAX_S, {}
         while tunnel.failure is None:
+            was_steady = tunnel.is_steady
             poll = await (await self._current_adapter()).look(every_us)
+            earlier = {n: row for n, row in (earlier | poll.rows).items() if n not in poll.silent}
             has_new_failures = bool(poll.silent.keys() - (self._last.silent if self._last else {}))
-            if has_new_failures or (not poll.rows and monotonic() - self._confirmed_at > SILENCE_S):
+            is_disturbed = has_new_failures and not (was_steady and tunnel.is_steady)
+            is_too_early = not (self._last or earlier or self.failure)
+            if (is_disturbed or is_too_early) and monotonic() < deadline:
+                await asyncio.sleep(EVERY_S)
+                continue
+            if has_new_failures or (not earlier and monotonic() - self._confirmed_at > SILENCE_S):
                 await asyncio.wrap_future(tunnel.check())
                 self._confirmed_at = monotonic()
-            if tunnel.failure is not None:
-                break
-            self._confirmed_at = monotonic() if poll.rows else self._confirmed_at
-            earlier = {n: row for n, row in (earlier | poll.rows).items() if n not in poll.silent}
-            if tunnel.is_steady or not has_new_failures or monotonic() > deadline:
+            elif earlier:
+                self._confirmed_at = monotonic()
+            if tunnel.failure is None:
                 doubts = doubt_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
                 self._last = replace(poll, rows=earlier, findings=(*poll.findings, *doubts))
                 return self._last
-            await asyncio.sleep(EVERY_S)
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
         return replace(last, rows={}, findings=findings, unsettled=False, pending=())

@@ -22,7 +22,7 @@ from tests.bench.drills.system import System
 from tests.bench.routes import bastion
 from tests.bench.routes.bastion import Laptop, Sshd, codes
 from tests.bench.routes.slow_link import SLOW_ROUTE, start_slow_link
-from tests.bench.routes.systems import SYSTEMS, system_named
+from tests.bench.routes.systems import SYSTEMS, Erlang, system_named
 from tests.bench.routes.watching import watching
 
 STATES: Final = ("healthy", "slow-link", "one-port", "kill", "pause", "split")
@@ -31,7 +31,9 @@ ATTEMPTS: Final = 6
 
 def compare(system: System, laptop: Laptop, state: str) -> bool:
     """Compare a routed result with the direct results before and after it, once those are equal."""
-    arguments = (system.address(system.rig.nodes[:1]), *system.status_options)
+    # Erlang keeps no list of members, so a node that isn't listed might just have left.
+    listed = system.rig.nodes if isinstance(system, Erlang) else system.rig.nodes[:1]
+    arguments = (system.address(listed), *system.status_options)
     route = SLOW_ROUTE if state == "slow-link" else "ssh://bastion"
     after = laptop.status(*arguments, direct=True)
     for _ in range(ATTEMPTS):
