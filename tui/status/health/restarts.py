@@ -122,4 +122,4 @@ def _pending_transfer_text(view: ClusterView) -> str:
                 return f"{recovery.subject} is still recovering ({stage.label})."
     if behind := sorted({link.target for link in view.observed.links if link.hints}):
         return f"Hints for {joined(behind)} are still pending."
-    return next((f"{each.impact}." for each in view.troubles if each.code == "slots-moving"), "")
+    return ""
