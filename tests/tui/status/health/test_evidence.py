@@ -69,7 +69,7 @@ def run(monkeypatch, capsys):
     monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
 
     def status(result: Poll, *options: str) -> tuple[int, Any]:
-        monkeypatch.setattr(polled, "open_adapter", lambda *_: Adapter(result))
+        monkeypatch.setattr(polled, "open_adapter", lambda *_, **__: Adapter(result))
         code = masterless.main(["status", "etcd://127.0.0.1:1", "--json", *options])
         out, err = capsys.readouterr()
         return code, json.loads(out or "{}") | {"stderr": err}
