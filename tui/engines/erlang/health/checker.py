@@ -132,7 +132,8 @@ class ErlangHealthChecker:
             *_find_unconnected_nodes(answers, registered - unreachable.other_cookie),
             *_find_nodes_dropping_connections(unreachable.full & linked),
             *_find_unreachable_peers(unreachable.never_reached & linked),
-            *_find_former_peers(answers, registered | unreachable.other_cookie),
+            # RabbitMQ knows its members, so any other former peer was a tool such as rabbitmqctl.
+            *_find_former_peers({} if brokers else answers, registered | unreachable.other_cookie),
         )
         findings, unsettled = self._tracker.update(
             (

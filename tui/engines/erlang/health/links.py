@@ -138,7 +138,7 @@ def partition_healing_advice(answers: Answers) -> tuple[tuple[str, str], ...]:
     """Return the (condition, action) pairs that explain how to heal a network partition."""
     condition = RECOVERY_NOTES[0][0]
     if any(state.broker for state in answers.values()):
-        return ((condition, "test the links with rabbitmq-diagnostics -n NODE ping"),)
+        return (("to find the cause", "test the links with rabbitmq-diagnostics -n NODE ping"),)
     largest, *others = partition_sides(answers) or [[]]
     if steps := [step for side in others if (step := connect_step(answers, largest, side))]:
         return (condition, f"run {' and '.join(steps)}"), *RECOVERY_NOTES[1:]

@@ -14,6 +14,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
+from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
 from tui.engines.erlang.rabbitmq.state import ReplicaSet
 from tui.engines.erlang.replies import Answers
@@ -168,7 +169,15 @@ def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
             for each in cluster.availability
             if each.spare >= 0 and broker.impaired.get(each.replicas.raft_name) == "stopped"
         ]
-        if stopped and not broker.in_maintenance:
+        if broker.impaired.get(KHEPRI) == "stopped":
+            yield Finding(
+                "writes-refused",
+                f"RabbitMQ's metadata store isn't running on {name}, so declarations fail there",
+                nodes=(name,),
+                next_step="fix the error in the log, and then restart the broker",
+                subcode="rabbitmq-store-stopped",
+            )
+        elif stopped and not broker.in_maintenance:
             yield Finding(
                 "copies-missing",
                 f"{name} runs no replica of RabbitMQ's {format_replica_sets(stopped)}",
@@ -209,7 +218,7 @@ def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
         if broker.closed_ports and not broker.in_maintenance:
             resume = cluster.command("rabbitmqctl", name, "resume_listeners")
             yield Finding(
-                "member-away",
+                "queries-refused",
                 f"RabbitMQ accepts no clients on port {min(broker.closed_ports)} of {name}",
                 "the listener is suspended or stopped",
                 (name,),

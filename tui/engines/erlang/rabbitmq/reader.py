@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
+from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.queues import parse_queue, parse_raft_group, parse_raft_process
 from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Impairment, Phase, ReplicaSet, Store
 from tui.engines.erlang.readers.stopped_applications import Ask
@@ -126,7 +127,11 @@ class _BrokerReader:
         if not any(queue.kind == "stream" for queue in queues):
             groups.pop("stream coordinator", None)
         replica_sets = frozenset((*queues, *groups.values()))
-        impaired = await self._read_impaired(replica_sets)
+        local = {each.raft_name for each in replica_sets if self._node in each.members} - {""}
+        # A Khepri process that has crashed, as on a full disk, leaves no row in the leaderboard.
+        impaired = await self._read_impaired(
+            local | ({KHEPRI} if broker.store == "khepri" else set())
+        )
         return await self._with_service(
             broker._replace(replica_sets=replica_sets, impaired=impaired)
         )
@@ -176,19 +181,14 @@ class _BrokerReader:
                 queues[queue.virtual_host, queue.name] = queue
         return list(queues.values())
 
-    async def _read_impaired(self, replica_sets: frozenset[ReplicaSet]) -> dict[str, Impairment]:
+    async def _read_impaired(self, raft_names: set[str]) -> dict[str, Impairment]:
         (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])
         rows = parse_ets_select_rows(response)
         limit = f"only the first {match_specs.REPLICAS_MAX:,} are read"
         self._require(_REPLICAS, len(rows or ()) < match_specs.REPLICAS_MAX, limit)
         processes = dict(self._parse_rows(_REPLICAS, rows, parse_raft_process))
         absent = None if _REPLICAS in self.skipped else "stopped"
-        return {
-            replicas.raft_name: impairment
-            for replicas in replica_sets
-            if replicas.raft_name and self._node in replicas.members
-            if (impairment := processes.get(replicas.raft_name, absent))
-        }
+        return {name: why for name in raft_names if (why := processes.get(name, absent))}
 
     async def _with_service(self, broker: Broker) -> Broker:
         """Add everything that makes a running broker refuse clients."""

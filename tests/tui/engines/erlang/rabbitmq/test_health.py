@@ -175,6 +175,17 @@ async def test_replicas_that_stopped_on_running_brokers_are_reported():
     assert summary(answers) == [("no-queue-majority", MQ2, MQ3)]
 
 
+async def test_broker_whose_metadata_store_has_crashed_is_reported():
+    empty = {"ets:select(ra_leaderboard": [], RAFT: Atom("$end_of_table")}
+    responses = load("khepri_healthy")[MQ2]
+    for prefix, response in empty.items():
+        responses |= {c: encode_term(response).hex() for c in responses if c.startswith(prefix)}
+    answers = await replay("khepri_healthy")
+    answers[MQ2], _ = await replay_node(MQ2, responses)
+    assert summary(answers) == [("store-stopped", MQ2)]
+    assert requirements(answers)["the metadata store"] == (2, MQ1, MQ3)
+
+
 async def test_broker_that_has_not_joined_the_cluster_is_reported():
     answers = await replay("healthy")
     lone = frozenset(["mq4@localhost"])

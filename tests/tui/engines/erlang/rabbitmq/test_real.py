@@ -1,5 +1,6 @@
 """Takes three real RabbitMQ brokers through each failure, and runs the suggested commands."""
 
+import asyncio
 import os
 import re
 from functools import partial
@@ -21,6 +22,7 @@ from tests.tui.engines.erlang.rabbitmq.brokers import (
 )
 from tests.tui.engines.erlang.rabbitmq.recorded import record_node, save
 from tui.engines.erlang.client import CallOptions, ErlangNode
+from tui.engines.erlang.rabbitmq.reader import read_broker
 
 pytestmark = [
     pytest.mark.real,
@@ -36,6 +38,10 @@ DECLARE = (
 MIRROR = (
     'rabbit_policy:set(<<"/">>, <<"ha">>, <<"mirrored">>, [{<<"ha-mode">>, <<"all">>}], 0, '
     '<<"queues">>, <<"test">>)'
+)
+PACKETS = (
+    "lists:sum([Count || {Node, Port} <- erlang:system_info(dist_ctrl), lists:member(Node, nodes()), "
+    "{ok, [{_, Count}]} <- [inet:getstat(Port, [send_cnt])]])"
 )
 STOP_VHOST = (
     "rabbit_vhosts:disable_reconciliation(), "
@@ -85,6 +91,21 @@ async def expect_alarms(brokers, adapter, *subcodes, state=""):
     return poll.findings[0] if subcodes else None
 
 
+async def assert_polling_causes_no_traffic(brokers):
+    """Compare the packets between brokers during many reads with those of an equal idle time."""
+    reads = 100
+    node = ErlangNode(MQ2, CallOptions(brokers.epmd, brokers.cookie, Random(1), monotonic))
+    await node.poll()
+    first, began = int(await brokers.evaluate(MQ2, PACKETS)), monotonic()
+    for _ in range(reads):
+        assert (await read_broker(MQ2, node.call))[0].phase == "running"
+    second, seconds = int(await brokers.evaluate(MQ2, PACKETS)), monotonic() - began
+    await node.close()
+    await asyncio.sleep(seconds)
+    idle = int(await brokers.evaluate(MQ2, PACKETS)) - second
+    assert second - first - idle < reads / 2
+
+
 async def run_advice(brokers, finding):
     command = re.search(r"rabbitmq(ctl|-\w+) -n [^;]*", finding.next_step)
     assert await brokers.run_command(command[0]) == 0
@@ -97,6 +118,7 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
         expect = partial(expect_alarms, brokers, adapter)
         await until(adapter, lambda poll: len(poll.rows) == 3)
         await expect(state="khepri_healthy")
+        await assert_polling_causes_no_traffic(brokers)
 
         await brokers.evaluate(MQ2, "rabbit_maintenance:suspend_all_client_listeners()")
         await run_advice(brokers, await expect("listener-closed", state="khepri_suspended"))
@@ -119,6 +141,7 @@ async def test_each_failure_is_reported_and_the_suggested_commands_work(brokers)
         expect = partial(expect_alarms, brokers, adapter)
         await until(adapter, lambda poll: len(poll.rows) == 3)
         await expect(state="healthy")
+        await assert_polling_causes_no_traffic(brokers)
 
         await brokers.evaluate(MQ2, "vm_memory_monitor:set_vm_memory_high_watermark({absolute, 1})")
         await brokers.evaluate(MQ3, "rabbit_disk_monitor:set_disk_free_limit(1 bsl 60)")
