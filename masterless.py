@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from tui.api.simulation import Simulation
     from tui.api.status import Status
     from tui.cli.parser import Parser
+    from tui.dashboard.options import LessonList
     from tui.draw.themes import AppearanceOptions
     from tui.view.model import ClusterView, NodeView
 
@@ -339,11 +340,20 @@ def _run_command(argv: list[str] | None) -> int:
         exit_on_interrupt()
 
 
-def _open_tutorial(appearance: AppearanceOptions, run_demo: Callable[[], int]) -> int:
-    """Open the tutorial for the `demo` command, whose package can't import it."""
-    from talk.learn.cli import run_tutorial
+def _run_with_tutorial(
+    appearance: AppearanceOptions, run_demo: Callable[[Callable[[], LessonList]], int]
+) -> int:
+    """Run the demo with the tutorial, which the `demo` command's package can't import."""
+    from functools import cache
 
-    return run_tutorial(appearance, run_demo)
+    from talk.learn.cli import create_menu, run_tutorial
+    from tui.dashboard.app import SWITCH
+
+    get_menu = cache(create_menu)
+    if (status := run_demo(get_menu)) != SWITCH:
+        return status
+    menu = get_menu()
+    return run_tutorial(appearance, lambda: run_demo(get_menu), (*menu.lessons,), menu.lesson, menu)
 
 
 def parser(called: list[str], prog: str) -> Parser:
@@ -361,7 +371,7 @@ def parser(called: list[str], prog: str) -> Parser:
         description=DESCRIPTION,
         formatter_class=ExamplesFormatter,
     )
-    top.set_defaults(prog=prog, tutorial=_open_tutorial)
+    top.set_defaults(prog=prog, tutorial=_run_with_tutorial)
     version = f"masterless {VERSION}"  # verbatim
     top.add_argument(
         "-V", "--version", action="version", version=version, help="Print the version and exit"

@@ -23,7 +23,7 @@ from msgspec import Struct
 
 from cluster.config import ArchitectureName
 from cluster.values.evidence import Evidence
-from cluster.values.faults import FaultKind
+from cluster.values.faults import Direction, FaultKind
 from cluster.values.findings import Finding
 from cluster.values.members import Address, Claim, MemberState, NodeId
 from cluster.values.observed import (
@@ -983,6 +983,8 @@ class FaultInjected(Struct, frozen=True, array_like=True, tag="fault.inject"):
     The amount is a loss in percent or a delay in milliseconds. Empty for other kinds of fault and
     for nodes of earlier releases.
     """
+    direction: Direction = "both"
+    """The traffic between the subject and its peers that a cut drops."""
 
 
 class FaultHealed(Struct, frozen=True, array_like=True, tag="fault.heal"):

@@ -15,7 +15,7 @@ from cluster.messages import (
     RoomRequest,
     UpdateRequest,
 )
-from cluster.values.faults import FaultKind
+from cluster.values.faults import Direction, FaultKind
 from cluster.values.members import Address, NodeId
 from cluster.values.pipelines import FlowSpec
 from cluster.values.room_jobs import WorkerReport
@@ -333,6 +333,7 @@ class FaultChanged(Struct, frozen=True):
     """Descriptions of all faults that are now active in the transport."""
     amounts: tuple[tuple[NodeId, int], ...] = ()
     """The active loss or delay rules, as in `FaultInjected.amounts`."""
+    direction: Direction = "both"
 
 
 class ProcessMeasured(Struct, frozen=True):

@@ -285,7 +285,9 @@ class Node:
         if event.healed:
             self._out.emit(FaultHealed(event.kind, self.name, event.peers))
         else:
-            fact = FaultInjected(event.kind, self.name, event.peers, event.detail, event.amounts)
+            fact = FaultInjected(
+                event.kind, self.name, event.peers, event.detail, event.amounts, event.direction
+            )
             self._out.emit(fact)
 
     # --- startup ------------------------------------------------------------------------------

@@ -23,7 +23,7 @@ from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import Request
 from cluster.messages import BroadcastItem, Refusal
-from cluster.values.faults import FaultKind
+from cluster.values.faults import Direction, FaultKind
 from cluster.values.members import NodeId
 
 JSON: Final = "application/json"
@@ -166,9 +166,6 @@ def parse_choice(
             return option
     code = f"bad {name}"  # verbatim
     raise HttpError(400, code, f"{name} must be one of {', '.join(choices)}")
-
-
-Direction = Literal["both", "in", "out"]
 
 
 class FactReader(Protocol):

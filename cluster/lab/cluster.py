@@ -489,7 +489,7 @@ class Lab:
             node.starting = False
         node.process = process
         node.gossip, node.http_address = process.ready.gossip, process.ready.window
-        node.cut_peers, node.loss_fraction, node.delay_ms = frozenset(), 0.0, 0
+        node.forget_network_faults()
         node.gone.clear()
         self._emit_process_state(node.name, process)
         watcher = asyncio.get_running_loop().create_task(self._watch_process_exit(node, process))

@@ -38,7 +38,7 @@ from cluster.lab.processes import Ready
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import ONE_WAY, FaultOrder
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Keep
 
@@ -157,6 +157,10 @@ class Demo:
                 return await node_actions[order](name)
             case "cut", (a, b):
                 return await self.cut(a, b)
+            case "cut", (a, arrow, b) if arrow == ONE_WAY:
+                return await self.lab.links.cut(a, b, one_way=True)
+            case "reconnect", _:
+                return self._schedule_lost_write_check(await self.lab.links.heal(undoable=False))
             case "partition", side:
                 return await self.partition(side)
             case "heal", _:

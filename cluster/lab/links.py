@@ -23,7 +23,7 @@ from cluster.facts import FaultHealed, FaultInjected
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
-from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind
+from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind, describe_link
 from cluster.values.members import Address, NodeId, natural_order
 
 # --- fault requests ---------------------------------------------------------------------------------
@@ -75,8 +75,12 @@ class LinkCut(Struct, frozen=True):
     kind: CutKind
     side: frozenset[NodeId]
     others: frozenset[NodeId] = frozenset()
+    one_way: bool = False
+    """Whether only the packets from `side` to `others` are dropped."""
 
     def separates(self, a: NodeId, b: NodeId) -> bool:
+        if self.one_way:
+            return False
         if self.others:
             return (a in self.side and b in self.others) or (b in self.side and a in self.others)
         return (a in self.side) != (b in self.side)
@@ -104,6 +108,11 @@ class LinkCuts:
             for other in names
             if other != name and any(cut.separates(name, other) for cut in self.acts)
         )
+
+    def one_way_targets_of(self, name: NodeId) -> frozenset[NodeId]:
+        """Return the nodes that don't receive the packets of `name` because of a one-way cut."""
+        cuts = (cut for cut in self.acts if cut.one_way and name in cut.side)
+        return frozenset(other for cut in cuts for other in cut.others)
 
     def find_isolating_cut(self, name: NodeId) -> LinkCut | None:
         """Return the cut that isolates the node `name`, or None if it is not isolated."""
@@ -155,25 +164,27 @@ class LabLinks:
         message = f"The network was split: {' '.join(side)} cannot reach {' '.join(rest)}."
         return await self._cut(LinkCut("partition", frozenset(side)), message)
 
-    async def cut(self, a: NodeId, b: NodeId) -> str:
-        """Cut the link between two nodes in both directions."""
+    async def cut(self, a: NodeId, b: NodeId, *, one_way: bool = False) -> str:
+        """Cut the link between two nodes in both directions, or only from `a` to `b`."""
         self._nodes.get(a)
         self._nodes.get(b)
         if a == b:
             raise LabError(
                 "Specify two different nodes to cut the link between them.", kind="bad-link"
             )
-        cut = LinkCut("cut", frozenset((a,)), frozenset((b,)))
-        return await self._cut(cut, f"The link between {a} and {b} was cut.")
+        cut = LinkCut("cut", frozenset((a,)), frozenset((b,)), one_way)
+        link = describe_link(a, b, one_way=one_way)
+        return await self._cut(cut, f"{link[0].upper()}{link[1:]} was cut.")
 
-    async def heal(self, name: NodeId | None = None) -> str:
-        """Heal all cuts, or only the isolation of the node `name`."""
+    async def heal(self, name: NodeId | None = None, *, undoable: bool = True) -> str:
+        """Heal all cuts, including those of other clients, or only the isolation of the node `name`."""
         if name is None:
             cuts = list(self._cuts.acts)
         else:
             isolation = self._cuts.find_isolating_cut(name)
             cuts = [isolation] if isolation is not None else []
-        if not cuts:
+        healed_others = name is None and await self._heal_faults_of_other_clients()
+        if not cuts and not healed_others:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
             commands += [f"slow {n} nothing" for n in self._delays_ms]  # verbatim
             advice = f" To end the other faults, use: {', '.join(commands)}." if commands else ""
@@ -182,14 +193,34 @@ class LabLinks:
                 kind="not-cut",
             )
         message = await self._heal_cuts(cuts)
-        self._undo_stack.push(
-            UndoStep(
-                "cut the links again",
-                lambda: self._restore_cuts(cuts),
-                lambda: not any(active_cut in self._cuts.acts for active_cut in cuts),
+        if cuts and undoable:
+            self._undo_stack.push(
+                UndoStep(
+                    "cut the links again",
+                    lambda: self._restore_cuts(cuts),
+                    lambda: not any(active_cut in self._cuts.acts for active_cut in cuts),
+                )
             )
-        )
         return message
+
+    async def _heal_faults_of_other_clients(self) -> bool:
+        """Clear the network faults of each node that has more rules than the lab gave it, and return
+        whether there was such a node. `sync_faults` then restores the lab's own faults.
+        """
+
+        async def heal_node(node: LabNode) -> bool:
+            request = LocalApiClient(node.http_address).snapshot()
+            _, snapshot = await await_node_response(node.http_address, request)
+            cut_count = len(node.cut_peers | node.one_way_peers)
+            if len(snapshot.faults) <= cut_count + bool(node.loss_fraction) + bool(node.delay_ms):
+                return False
+            await heal_all(node.http_address)
+            node.forget_network_faults()
+            return True
+
+        async with self._update_lock:
+            nodes = self._nodes.running()
+            return True in await asyncio.gather(*map(heal_node, nodes), return_exceptions=True)
 
     async def set_packet_loss(self, percent: int) -> str:
         """Drop `percent` of the packets between any two nodes. A value of 0 ends the loss."""
@@ -250,10 +281,11 @@ class LabLinks:
         updates = [
             (node, wanted)
             for node in self._nodes.running()
-            if (node.cut_peers, node.loss_fraction, node.delay_ms)
+            if (node.cut_peers, node.one_way_peers, node.loss_fraction, node.delay_ms)
             != (
                 wanted := (
-                    self._cuts.nodes_cut_off_from(node.name, names),
+                    blocked := self._cuts.nodes_cut_off_from(node.name, names),
+                    self._cuts.one_way_targets_of(node.name) - blocked,
                     loss_fraction,
                     self._delays_ms.get(node.name, 0),
                 )
@@ -305,7 +337,7 @@ class LabLinks:
     async def _cut(self, cut: LinkCut, message: str) -> str:
         if not self._cuts.add(cut):
             raise LabError("Those links are already cut. Heal them first.", kind="already-cut")
-        self._facts.emit(FaultInjected(cut.kind, *self._cut_endpoints(cut)))
+        self._emit_cut(cut)
         try:
             await self.sync_faults()
         except LabError:
@@ -337,9 +369,13 @@ class LabLinks:
     async def _restore_cuts(self, cuts: list[LinkCut]) -> str:
         for active_cut in cuts:
             self._cuts.add(active_cut)
-            self._facts.emit(FaultInjected(active_cut.kind, *self._cut_endpoints(active_cut)))
+            self._emit_cut(active_cut)
         await self.sync_faults()
         return "The links were cut again."
+
+    def _emit_cut(self, cut: LinkCut) -> None:
+        direction = "out" if cut.one_way else "both"
+        self._facts.emit(FaultInjected(cut.kind, *self._cut_endpoints(cut), direction=direction))
 
     def _cut_endpoints(self, cut: LinkCut) -> tuple[NodeId, tuple[NodeId, ...]]:
         """Return the two sides of a network cut, in the form that its event uses. The result is the
@@ -351,20 +387,31 @@ class LabLinks:
 
 
 async def _sync_node_faults(
-    node: LabNode, blocked_peers: frozenset[NodeId], loss_fraction: float, delay_ms: int
+    node: LabNode,
+    blocked_peers: frozenset[NodeId],
+    one_way_peers: frozenset[NodeId],
+    loss_fraction: float,
+    delay_ms: int,
 ) -> None:
     """Bring one node's injected network faults up to date. Only the changed settings are sent, and
     they are recorded in `node`.
     """
     if (node.loss_fraction and not loss_fraction) or (node.delay_ms and not delay_ms):
         await heal_all(node.http_address)
-        node.cut_peers, node.loss_fraction, node.delay_ms = frozenset(), 0.0, 0
+        node.forget_network_faults()
     if node.loss_fraction != loss_fraction:
         await set_loss(node.http_address, loss_fraction)
         node.loss_fraction = loss_fraction
     if node.delay_ms != delay_ms:
         await set_delay(node.http_address, delay_ms)
         node.delay_ms = delay_ms
+    # A node has one rule for each peer, so an old rule must end before a rule of the other kind begins.
+    if ended := node.one_way_peers - one_way_peers:
+        await _fault(node.http_address, "heal", peers=sorted(ended))
+        node.one_way_peers -= ended
     if node.cut_peers != blocked_peers:
         await set_cuts(node.http_address, node.cut_peers, blocked_peers)
         node.cut_peers = blocked_peers
+    if begun := one_way_peers - node.one_way_peers:
+        await _fault(node.http_address, "cut", peers=sorted(begun), direction="out")
+        node.one_way_peers = one_way_peers

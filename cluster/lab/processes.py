@@ -386,12 +386,19 @@ class LabNode:
         """The fatal error that its last process reported, if any."""
         self.cut_peers: frozenset[NodeId] = frozenset()
         """The peers that the current process is configured to be cut off from."""
+        self.one_way_peers: frozenset[NodeId] = frozenset()
+        """The peers to which the current process is configured to drop only its outgoing packets."""
         self.loss_fraction = 0.0
         """The fraction of packets that the current process is configured to drop."""
         self.delay_ms = 0
         """The delay in milliseconds that the current process is configured to add to outgoing
         packets.
         """
+
+    def forget_network_faults(self) -> None:
+        """Record that the node's process has no network faults."""
+        self.cut_peers = self.one_way_peers = frozenset()
+        self.loss_fraction, self.delay_ms = 0.0, 0
 
 
 class LabNodes:

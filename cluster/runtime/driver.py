@@ -512,7 +512,13 @@ class Driver:
             detail, amounts = "; ".join(in_force), self._faults.fault_amounts_by_peer(changed_kind)
             self.feed(
                 FaultChanged(
-                    changed_kind, affected_peers, detail, kind == "heal", in_force, amounts
+                    changed_kind,
+                    affected_peers,
+                    detail,
+                    kind == "heal",
+                    in_force,
+                    amounts,
+                    direction,
                 )
             )
         return in_force

@@ -471,7 +471,9 @@ class FaultEpisodeInjector:
 
     def inject_link_fault(self, episode: Episode) -> None:
         """Inject a network fault: a cut link, a partition, a delay or packet loss."""
-        self._emit_injected(episode.kind, episode.subject, self._peers(episode))
+        direction = "out" if episode.kind == "cut" and not episode.amount else "both"
+        subject, peers = NodeId(episode.subject), self._peers(episode)
+        self._world.emit(FaultInjected(episode.kind, subject, peers, direction=direction))
         self._update_links()
 
     def heal_link_fault(self, episode: Episode) -> None:

@@ -20,10 +20,17 @@ FaultKind = Literal[LastingFault, "start", "resume", "heal", "drain", "undrain"]
 """The name of a fault in facts and recordings."""
 FaultOrder = Literal[
     "kill", "start", "pause", "resume", "isolate", "cut", "partition", "heal", "lose", "slow",
-    "wipe", "add", "drain", "leave", "undo",
+    "wipe", "add", "drain", "leave", "undo", "reconnect",
 ]  # fmt: skip
-"""The fault commands that users can run on a live cluster. `undo` reverts the latest command."""
+"""The fault commands that users can run on a live cluster. `undo` reverts the latest command.
+`reconnect` heals every cut like `heal`, but `undo` can't revert it.
+"""
 ORDERS: Final[dict[str, FaultOrder]] = {order: order for order in get_args(FaultOrder)}
+
+Direction = Literal["both", "in", "out"]
+"""The traffic that a cut drops, as seen from the node that has the fault."""
+ONE_WAY: Final = ">"
+"""The argument between the two nodes of a cut that drops only the packets from the first node."""
 
 FaultInjector = Literal["lab", "node", "simulator", "dashboard", "shell", "deck"]
 """A component that can inject faults.
@@ -134,6 +141,11 @@ BY_ORDER: Final[dict[str, Fault]] = {fault.order or fault.kind: fault for fault 
 def supported_faults(injector: FaultInjector) -> tuple[Fault, ...]:
     """Return the faults that a component can inject, in the order in which help lists them."""
     return tuple(fault for fault in _ROWS if injector in fault.by)
+
+
+def describe_link(a: str, b: str, *, one_way: bool) -> str:
+    """Return a noun phrase for the link that a cut affects."""
+    return f"the link from {a} to {b}" if one_way else f"the link between {a} and {b}"
 
 
 # --- parsing of fault amounts ------------------------------------------------------------------------

@@ -19,7 +19,7 @@ from cluster.values.members import NodeId
 from talk.learn.backends import LessonBackend, LiveLessonBackend
 from talk.learn.controls import UserControl, control_for_action
 from talk.learn.lesson import Lesson
-from talk.learn.menu import LESSON_TARGET, paint_menu
+from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
 from talk.learn.reader import CHOOSE_FIRST, LessonUserActions
 from talk.learn.screen import (
@@ -42,9 +42,8 @@ from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
 from tui.dashboard.selection import Selection
 from tui.draw.frame import Frame
-from tui.draw.panel import Box
 from tui.draw.themes import AppearanceOptions
-from tui.names import TAB_DIGITS, Action
+from tui.names import Action
 from tui.recording.timeline import is_drawable
 from tui.scene import Scene
 from tui.screens.chrome.prompt import paint_prompt_overlay
@@ -53,14 +52,6 @@ from tui.screens.sheets.start import paint_start
 from tui.view.model import ClusterView
 
 IDLE_S: Final = 0.05
-_DIGITS: Final[dict[str, int]] = {tab: int(digit) or 10 for tab, digit in TAB_DIGITS.items()}
-"""The digit of each tab's key, which selects a lesson in the list."""
-_MENU_KEYS: Final[tuple[FooterKey, ...]] = (
-    ("↑↓", "choose", None),
-    ("enter", "start", "run"),
-    ("esc", "explore on your own", "back"),
-    ("q", "quit", "quit"),
-)
 _LESSON_KEYS: Final[tuple[FooterKey, ...]] = (
     ("bksp", "back", "return"),
     ("ctrl+r", "restart", None),
@@ -108,7 +99,9 @@ class TutorialApp(MasterlessApp):
         self.lessons, self.completed = lessons, completed
         self.session: LessonSession | None = None
         self.in_menu = first is None
-        self.highlighted = self._first_unfinished_index() if first is None else lessons.index(first)
+        self.menu = LessonMenu(lessons, completed)
+        if first is not None:
+            self.menu.highlighted = lessons.index(first)
         self._requested = first
         """The lesson to start once the previous cluster has stopped."""
         self._new_backend = new_backend
@@ -116,11 +109,6 @@ class TutorialApp(MasterlessApp):
         self._page, self._pages = 0, 1
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
-
-    def _first_unfinished_index(self, start: int = 0) -> int:
-        indexes = [*range(start, len(self.lessons)), *range(start)]
-        unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
-        return next(unfinished, start % len(self.lessons))
 
     # --- sessions --------------------------------------------------------------------------------
 
@@ -229,32 +217,26 @@ class TutorialApp(MasterlessApp):
         return session.state.phase != "failed" and not is_drawable(self.feed.view)
 
     def _handle_menu_key(self, action: Action) -> None:
-        if action in ("next_node", "previous_node"):
-            step = 1 if action == "next_node" else -1
-            self.highlighted = (self.highlighted + step) % len(self.lessons)
-        elif action in ("node", "run"):
+        self.menu.handle_action(action)
+        if action in ("node", "run"):
             if not self._can_resume():
-                self._requested = self.lessons[self.highlighted]
+                self._requested = self.menu.lesson
             self.in_menu = False
             self.state.selection = replace(self.state.selection, screen="home", help=False)
         elif action == "back":
             self.switch_program()
         elif action == "tutorial" and self.session is not None:
             self.in_menu = False
-        elif (digit := _DIGITS.get(action)) is not None and digit <= len(self.lessons):
-            self.highlighted = digit - 1
 
     def _can_resume(self) -> bool:
         state = self.session.state if self.session is not None else None
         if state is None or state.is_complete:
             return False
-        return state.lesson is self.lessons[self.highlighted]
+        return state.lesson is self.menu.lesson
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
-        target = message.hit.target
-        if self.in_menu and isinstance(target, str) and target.startswith(LESSON_TARGET):
+        if self.in_menu and self.menu.handle_click(message.hit.target):
             message.prevent_default()
-            self.highlighted = int(target.removeprefix(LESSON_TARGET))
             self.action_do("run")
 
     def _handle_lesson_key(self, action: Action) -> bool:
@@ -292,7 +274,7 @@ class TutorialApp(MasterlessApp):
         elif state.next_action == "act" and control.key_label != "enter":
             self._help_with_control(control)
         elif state.next_action == "finish":
-            self.highlighted = self._first_unfinished_index(self.lessons.index(state.lesson) + 1)
+            self.menu.highlight_unfinished(self.lessons.index(state.lesson) + 1)
             self.in_menu = True
         else:
             session.advance_lesson()
@@ -356,12 +338,8 @@ class TutorialApp(MasterlessApp):
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
         has_cluster = is_drawable(scene.view)
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
-        number = self.lessons[self.highlighted].number
-        prompt = f"{'Continue' if self._can_resume() else 'Start'} lesson {number}"
-        area = Box(0, 0, width, height - 1)
-        paint_menu(frame, area, self.lessons, self.highlighted, self.completed.names, prompt)
-        paint_lesson_footer(frame, scene, _MENU_KEYS)
-        return frame
+        prompt = f"{'Continue' if self._can_resume() else 'Start'} lesson {self.menu.lesson.number}"
+        return self.menu.paint(frame, scene, prompt, "explore on your own")
 
 
 async def run_lessons(

@@ -16,6 +16,7 @@ from tui.terminal import can_draw
 
 if TYPE_CHECKING:
     from talk.learn.lesson import Lesson
+    from talk.learn.menu import LessonMenu
     from tui.draw.themes import AppearanceOptions
 
 SEED: Final = 1
@@ -66,7 +67,16 @@ def learn(args: argparse.Namespace) -> int:
         message = f"a lesson needs a terminal. To read it in a browser, run `{args.prog} learn --export lessons.html`."
         raise CommandError(message, EXIT_USAGE)
     appearance = appearance_from_args(args)
-    return run_tutorial(appearance, lambda: _run_demo(appearance), lessons, chosen)
+    menu = create_menu(lessons)
+    return run_tutorial(appearance, lambda: _run_demo(appearance, menu), lessons, chosen, menu)
+
+
+def create_menu(lessons: tuple[Lesson, ...] = ()) -> LessonMenu:
+    """Return the list of lessons that the demo shows. By default, it has the bundled lessons."""
+    from talk.learn.menu import LessonMenu
+    from talk.learn.progress import CompletedLessons
+
+    return LessonMenu(lessons or _find_lessons("")[0], CompletedLessons())
 
 
 def run_tutorial(
@@ -74,26 +84,34 @@ def run_tutorial(
     run_demo: Callable[[], int],
     lessons: tuple[Lesson, ...] = (),
     first: Lesson | None = None,
+    menu: LessonMenu | None = None,
 ) -> int:
-    """Alternate between the tutorial and the demo until the user quits. Return the exit status."""
+    """Alternate between the tutorial and the demo until the user quits. Return the exit status.
+    `menu` is the list in which the demo lets the user choose the next lesson.
+    """
     from talk.learn.app import run_lessons
     from tui.dashboard.app import SWITCH
 
     lessons = lessons or _find_lessons("")[0]
     while (status := run_async(run_lessons(lessons, first, appearance, SEED))) == SWITCH:
-        first = None
+        if menu is not None:
+            menu.completed.reload()
+            menu.highlight_unfinished()
         if (status := run_demo()) != SWITCH:
             break
+        first = menu.lesson if menu is not None else None
     return status
 
 
-def _run_demo(appearance: AppearanceOptions) -> int:
+def _run_demo(appearance: AppearanceOptions, menu: LessonMenu) -> int:
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
     from tui.app import run_demo
 
     try:
-        return run_demo(DemoOptions(seed=SEED), appearance=appearance, tutorial=True)
+        return run_demo(
+            DemoOptions(seed=SEED), appearance=appearance, tutorial=True, lesson_list=lambda: menu
+        )
     except LabError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
 

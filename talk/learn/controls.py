@@ -50,6 +50,8 @@ def is_same_fault(
     """Return whether the fault that the user requested matches `action`, the first action of a cue."""
     if fault == "undo":
         return action.verb in _REPAIRS
+    if fault == "reconnect":
+        return action.verb == "heal"
     expected = {name for arg in action.args for name in arg.split(",")}
     if fault == "partition" and set(nodes) == set(members) - expected:
         nodes = expected  # Either side describes the same split.

@@ -1,4 +1,4 @@
-"""Draws the list of lessons."""
+"""The list of lessons, which the tutorial and the demo both show."""
 
 from __future__ import annotations
 
@@ -7,8 +7,12 @@ from typing import Final
 
 from talk.learn.card import paint_popup_border, paste_popup
 from talk.learn.lesson import Lesson
+from talk.learn.progress import CompletedLessons
+from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_badge
+from tui.names import TAB_DIGITS, Action
+from tui.scene import Scene
 from tui.screens.panels.wrapping import wrap
 from tui.screens.sheets.sheet import centered_box
 from tui.view.text_width import text_width
@@ -19,6 +23,58 @@ INTRODUCTION: Final = (
 LESSON_TARGET: Final = "lesson/"
 """Prefix of the click target of a lesson, which is followed by the lesson's index."""
 _WIDTH: Final = 102
+_DIGITS: Final[dict[str, int]] = {tab: int(digit) or 10 for tab, digit in TAB_DIGITS.items()}
+"""The digit of each tab's key, which selects a lesson in the list."""
+
+
+class LessonMenu:
+    """The lessons, the user's progress, and the highlighted lesson."""
+
+    def __init__(self, lessons: Sequence[Lesson], completed: CompletedLessons) -> None:
+        self.lessons, self.completed = lessons, completed
+        self.highlighted = 0
+        self.highlight_unfinished()
+
+    @property
+    def lesson(self) -> Lesson:
+        """The highlighted lesson."""
+        return self.lessons[self.highlighted]
+
+    def highlight_unfinished(self, start: int = 0) -> None:
+        """Highlight the first unfinished lesson, searching from the index `start`."""
+        indexes = [*range(start, len(self.lessons)), *range(start)]
+        unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
+        self.highlighted = next(unfinished, start % len(self.lessons))
+
+    def handle_action(self, action: Action) -> None:
+        if action in ("next_node", "previous_node"):
+            step = 1 if action == "next_node" else -1
+            self.highlighted = (self.highlighted + step) % len(self.lessons)
+        elif (digit := _DIGITS.get(action)) is not None and digit <= len(self.lessons):
+            self.highlighted = digit - 1
+
+    def handle_click(self, target: object) -> bool:
+        if not isinstance(target, str) or not target.startswith(LESSON_TARGET):
+            return False
+        self.highlighted = int(target.removeprefix(LESSON_TARGET))
+        return True
+
+    def paint_over_demo(self, frame: Frame, scene: Scene) -> Frame:
+        prompt = f"Start lesson {self.lesson.number}, which replaces this cluster"
+        return self.paint(dim_frame(frame), scene, prompt, "close")
+
+    def paint(self, frame: Frame, scene: Scene, prompt: str, escape_label: str) -> Frame:
+        """Draw the list and its footer on a frame, and return the frame."""
+        area = Box(0, 0, frame.width, frame.height - 1)
+        paint_menu(frame, area, self.lessons, self.highlighted, self.completed.names, prompt)
+        keys: tuple[FooterKey, ...] = (
+            ("↑↓", "choose", None),
+            ("enter", "start", "run"),
+            ("esc", escape_label, "back"),
+            ("q", "quit", "quit"),
+        )
+        paint_lesson_footer(frame, scene, keys)
+        return frame
 
 
 def paint_menu(
@@ -46,7 +102,7 @@ def paint_menu(
     has_parts = 1 < part_width <= inner.width - title_width - terms_width
     title_x = inner.x + (part_width if has_parts else 0)
     terms_x = title_x + title_width
-    sheet.text(inner.x, y, "part of the talk" if has_parts else "", "faint")
+    sheet.text(inner.x, y, "topic" if has_parts else "", "faint")
     sheet.text(title_x + 6, y, "lesson", "faint")
     sheet.text(terms_x, y, "you will learn" if terms_x + 14 <= inner.right else "", "faint")
     rows = max(1, inner.bottom - y - 3)

@@ -32,6 +32,10 @@ class CompletedLessons:
         self._path = path or _default_path()
         self.names = self._read()
 
+    def reload(self) -> None:
+        """Add the lessons that another tutorial has completed since the file was read."""
+        self.names |= self._read()
+
     def _read(self) -> frozenset[str]:
         if self._path is None:
             return frozenset()
@@ -44,7 +48,8 @@ class CompletedLessons:
     def add(self, name: str) -> None:
         if name in self.names:
             return
-        self.names |= {name} | self._read()  # Another tutorial may have written the file.
+        self.reload()
+        self.names |= {name}
         if self._path is None:
             return
         with suppress(OSError, ValueError):

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator
 
 import pytest
 
+from cluster.api.http_client import LocalApiClient
 from cluster.facts import Fact, FaultHealed, FaultInjected, ProcessObserved, WorkloadCounted
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.demo import Demo, DemoOptions
@@ -203,3 +204,37 @@ async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Ri
     assert rig.seen(N2)[-7:] == [
         "kill", "gone", "wipe", "starting", "running", "kill healed", "wipe healed",
     ]  # fmt: skip
+
+
+async def active_faults(lab: Lab, name: NodeId) -> tuple[str, ...]:
+    """Return the network faults that a node itself reports."""
+    _, snapshot = await LocalApiClient(lab.nodes.get(name).http_address).snapshot()
+    return snapshot.faults
+
+
+@pytest.mark.slow
+async def test_heal_ends_a_cut_of_another_client_and_keeps_the_labs_delay(rig: Rig) -> None:
+    lab = rig.lab
+    await lab.links.set_packet_delay(N1, 5)
+    delay = await active_faults(lab, N1)
+    await LocalApiClient(lab.nodes.get(N1).http_address).fault("cut", direction="out")
+    await lab.links.heal()
+    assert await active_faults(lab, N1) == delay
+    with raises_kind(LabError, "not-cut"):
+        await lab.links.heal()
+
+
+@pytest.mark.slow
+async def test_one_way_cut_outlasts_a_cut_in_both_directions(rig: Rig) -> None:
+    lab = rig.lab
+    await lab.links.cut(N1, N2, one_way=True)
+    one_way = await active_faults(lab, N1)
+    assert (len(one_way), await active_faults(lab, N2)) == (1, ())
+    await lab.links.cut(N1, N2)
+    assert await active_faults(lab, N1) != one_way
+    await lab.undo()
+    assert (await active_faults(lab, N1), await active_faults(lab, N2)) == (one_way, ())
+    await lab.links.heal(undoable=False)
+    assert await active_faults(lab, N1) == ()
+    with raises_kind(LabError, "nothing-to-undo"):
+        await lab.undo()

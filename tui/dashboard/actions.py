@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final, Protocol
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import BY_ORDER, Fault, FaultOrder
+from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultOrder, describe_link
 from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.state import DashboardState
@@ -132,8 +132,9 @@ class FaultQueue:
         injector = self._available_injector()
         if injector is None:
             return
-        if order == "undo":
-            self._start("Undoing the last fault…", lambda: injector.inject(order))
+        if order in ("undo", "reconnect"):
+            notice = "Undoing the last fault…" if order == "undo" else "Healing all links…"
+            self._start(notice, lambda: injector.inject(order))
             return
         fault = BY_ORDER[order]
         has_amount = fault.takes in ("share", "node and time")
@@ -238,6 +239,8 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
     node = view.nodes.get(nodes[0]) if nodes else None
     if fault.takes == "node and time":
         nodes = nodes[:1]
+    elif ONE_WAY in nodes:
+        return f"Cutting {describe_link(nodes[0], nodes[-1], one_way=True)}…"
     if fault.kind == "pause" and node is not None and node.process == "paused":
         notice = _IN_PROGRESS["resume"]
     elif fault.kind == "isolate" and node is not None and is_isolated(view, node.name):

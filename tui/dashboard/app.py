@@ -35,7 +35,7 @@ from tui.dashboard.feed import (
 )
 from tui.dashboard.frame_widget import Backdrop, FrameView
 from tui.dashboard.key_controls import KeyControls
-from tui.dashboard.options import DEFAULT_OPTIONS, DashboardOptions, startup_progress
+from tui.dashboard.options import DEFAULT_OPTIONS, DashboardOptions, LessonList, startup_progress
 from tui.dashboard.pacing import TICK_US, FramePacer, precompute_charts, schedule_tick
 from tui.dashboard.pointer import LinkNavigator
 from tui.dashboard.saving import Saver
@@ -104,6 +104,8 @@ class MasterlessApp(App[int]):
             self._saver, self._widget.screenshot,
         )  # fmt: skip
         self._pacer = FramePacer(state, feed, options.on_view)
+        self._lesson_list: LessonList | None = None
+        """The list of lessons, while it is open."""
         self._begin = begin
         self._source: asyncio.Task[None] | None = None
         self._leaving: asyncio.Task[None] | None = None
@@ -214,6 +216,7 @@ class MasterlessApp(App[int]):
             ring=selection.ring,
             group=selection.group,
             tutorial=self.options.tutorial,
+            finished_operations=self.keys.operations.finished,
         )
 
     def displayed_scene(self) -> Scene:
@@ -232,6 +235,8 @@ class MasterlessApp(App[int]):
             return paint_start(scene, width, height, stage, self.options.starting_nodes)
         screen = self.state.selection.screen
         frame = paint_screen(screen, scene, width, height)
+        if self._lesson_list is not None and not self.state.closing:
+            return self._lesson_list.paint_over_demo(frame, scene)
         if self.state.selection.help:
             paint_help(frame, scene, screen)
         elif scene.term:
@@ -256,7 +261,14 @@ class MasterlessApp(App[int]):
 
     def do(self, action: Action) -> None:
         """Perform the action of a shortcut, a click or a command."""
-        self.shortcuts.perform(action)
+        if self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
+            self.shortcuts.perform(action)
+        elif action in ("back", "tutorial"):
+            self._lesson_list = None
+        elif action in ("node", "run"):
+            self.switch_program()
+        else:
+            self._lesson_list.handle_action(action)
 
     def reset_history(self, view: ClusterView | None = None, *, until: int = 0) -> None:
         """Clear the timeline when the source restarts, either from the beginning or from `view`."""
@@ -305,7 +317,11 @@ class MasterlessApp(App[int]):
         self._widget.set_appearance(self.state.appearance)
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
-        if self._mouse_enabled():
+        if not self._mouse_enabled():
+            return
+        if self._lesson_list is not None and self._lesson_list.handle_click(message.hit.target):
+            self.switch_program()
+        else:
             self.pointer.click(message.hit, message.x)
 
     def on_frame_view_turned(self, message: FrameView.Turned) -> None:
@@ -323,8 +339,12 @@ class MasterlessApp(App[int]):
         self.paint(self.feed.live_time())
 
     def switch_program(self) -> None:
-        """Stop the cluster, and let the caller switch between the demo and the tutorial."""
-        if self.options.tutorial:
+        """Stop the cluster, and let the caller switch between the demo and the tutorial. The demo
+        first opens the list of lessons, and keeps its cluster until the user starts a lesson.
+        """
+        if self.options.lesson_list is not None and self._lesson_list is None:
+            self._lesson_list = self.options.lesson_list()
+        elif self.options.tutorial:
             self.leave()
             self.switching = True
         else:

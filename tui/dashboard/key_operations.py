@@ -16,12 +16,15 @@ from cluster.values.members import NodeId
 from tui.keys import is_isolated
 from tui.line_editor import LINE_MAX
 from tui.status.details.key_detail import locate_key
+from tui.status.details.stale_reads import annotate_operation
 from tui.status.state.coverage import common_ring
 from tui.view.key_operation import KeyOperation, KeyStore
 from tui.view.model import ClusterView
 
 PENDING_MAX: Final = 8
 """Operations that may be running or waiting, including those of browser viewers."""
+FINISHED_MAX: Final = 256
+"""Number of finished operations that are kept to recognize stale reads."""
 READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
 WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
@@ -72,6 +75,8 @@ class KeyOperations:
     def __init__(self, store: KeyStore | None, on_change: Callable[[KeyOperation], None]) -> None:
         self.store = store
         self.latest: KeyOperation | None = None
+        self.finished: tuple[KeyOperation, ...] = ()
+        """The latest finished operations, oldest first."""
         self._on_change = on_change
         self._lock = asyncio.Lock()
         self._pending = 0
@@ -105,13 +110,16 @@ class KeyOperations:
         self._pending += 1
         try:
             async with self._lock:
-                return await self.store.perform(operation, view)
+                result = await self.store.perform(operation, view)
+                result = annotate_operation(result, self.finished, view)
+                self.finished = (*self.finished, result)[-FINISHED_MAX:]
+                return result
         finally:
             self._pending -= 1
 
     def cancel(self) -> None:
-        """Abandon the user's unfinished operations, and forget the latest result."""
-        self.latest = None
+        """Abandon the user's unfinished operations, and forget the finished ones."""
+        self.latest, self.finished = None, ()
         for task in self._tasks:
             task.cancel()
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from cluster.lab.lab_facts import LabError
-from cluster.values.faults import FaultOrder
+from cluster.values.faults import ONE_WAY, Direction, FaultOrder, describe_link
 from cluster.values.members import NodeId
 from tui.dashboard.actions import ONLY_CUTS
 from tui.view.model import ClusterView
@@ -41,8 +41,8 @@ class LinkFaults:
         """
         self._view = view
         self._undo_hint = undo_hint
-        self._cuts: list[tuple[str, CutOrders]] = []
-        """The description and the orders of each cut, oldest first."""
+        self._cuts: list[tuple[str, CutOrders, Direction]] = []
+        """The description, the orders and the direction of each cut, oldest first."""
         self.unhealed: list[str] = []
         """A message for each cut that could not be healed on exit."""
 
@@ -53,9 +53,12 @@ class LinkFaults:
                 return await self.isolate(name)
             case "cut", (a, b):
                 return await self.cut(a, b)
+            case "cut", (a, arrow, b) if arrow == ONE_WAY:
+                link = describe_link(a, b, one_way=True)
+                return await self._apply_cut(link, {a: (b,)}, "out")
             case "partition", side:
                 return await self.partition(side)
-            case "heal", _:
+            case (("heal" | "reconnect"), _):
                 return await self.heal()
             case "undo", _:
                 return await self.undo()
@@ -76,7 +79,7 @@ class LinkFaults:
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
         """Cut the link between two nodes in both directions."""
-        return await self._cut_between(f"the link between {a} and {b}", (a,), (b,))
+        return await self._cut_between(describe_link(a, b, one_way=False), (a,), (b,))
 
     async def partition(self, side: tuple[NodeId, ...]) -> str:
         """Cut every link between the nodes of `side` and the remaining nodes."""
@@ -106,7 +109,7 @@ class LinkFaults:
         `unhealed`.
         """
         cuts, self._cuts = self._cuts, []
-        for description, orders in reversed(cuts):
+        for description, orders, _ in reversed(cuts):
             try:
                 await self._send_link_requests("heal", orders)
             except LabError as error:
@@ -126,32 +129,40 @@ class LinkFaults:
     async def _cut_between(
         self, description: str, side: tuple[NodeId, ...], others: tuple[NodeId, ...]
     ) -> str:
-        allowed = self._nodes_allowing_faults()
         orders = dict.fromkeys(side, others) | dict.fromkeys(others, side)
+        return await self._apply_cut(description, orders, "both")
+
+    async def _apply_cut(self, description: str, orders: CutOrders, direction: Direction) -> str:
+        allowed = self._nodes_allowing_faults()
         orders = {name: peers for name, peers in orders.items() if name in allowed}
         if not orders:
             raise LabError(
-                f"Neither node allows fault injection. Nodes that allow it: {', '.join(allowed)}"
+                f"The link can't be cut, because its nodes don't allow fault injection. Nodes that allow it: {', '.join(allowed)}"
             )
         try:
-            await self._send_link_requests("cut", orders)
+            await self._send_link_requests("cut", orders, direction)
         except LabError:
             await self._send_link_requests("heal", orders, ignore_errors=True)
             raise
-        self._cuts = [*self._cuts, (description, orders)][-UNDO_MAX:]
+        self._cuts = [*self._cuts, (description, orders, direction)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
 
-    async def _revert_cut(self, cut: tuple[str, CutOrders]) -> str:
-        description, orders = cut
+    async def _revert_cut(self, cut: tuple[str, CutOrders, Direction]) -> str:
+        description, orders, _ = cut
         await self._send_link_requests("heal", orders)
         self._cuts = [other for other in self._cuts if other is not cut]
         # Other cuts may include the links that were just healed, so they are applied again.
-        for _, remaining in self._cuts:
-            await self._send_link_requests("cut", remaining)
+        for _, remaining, direction in self._cuts:
+            await self._send_link_requests("cut", remaining, direction)
         return f"Undone: cut {description}"
 
     async def _send_link_requests(
-        self, kind: str, link_requests: CutOrders, *, ignore_errors: bool = False
+        self,
+        kind: str,
+        link_requests: CutOrders,
+        direction: Direction = "both",
+        *,
+        ignore_errors: bool = False,
     ) -> None:
         """Send each node its request to cut or heal links, concurrently. Raises LabError for the
         first request that fails.
@@ -159,7 +170,7 @@ class LinkFaults:
         nodes = self._view().nodes
         results = await asyncio.gather(
             *(
-                self._send_link_request(str(nodes[name].window), kind, peers)
+                self._send_link_request(str(nodes[name].window), kind, peers, direction)
                 for name, peers in link_requests.items()
             ),
             return_exceptions=True,
@@ -168,9 +179,11 @@ class LinkFaults:
             if isinstance(result, BaseException) and not ignore_errors:
                 raise LabError(f"The request to {name} failed: {result}") from None
 
-    async def _send_link_request(self, address: str, kind: str, peers: tuple[NodeId, ...]) -> None:
+    async def _send_link_request(
+        self, address: str, kind: str, peers: tuple[NodeId, ...], direction: Direction
+    ) -> None:
         from cluster.api.http_client import HttpApiClient
         from cluster.values.members import Address
 
         async with HttpApiClient(Address(address), timeout_s=ORDER_TIMEOUT_S) as client:
-            await client.fault(kind, peers=peers)
+            await client.fault(kind, peers=peers, direction=direction)

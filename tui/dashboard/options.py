@@ -3,21 +3,37 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import Struct
 
 from tui.dashboard.key_inspector import ReadReplicas
+from tui.draw.frame import Frame
 from tui.draw.themes import (
     AppearanceOptions,
 )
-from tui.names import ScreenName
+from tui.names import Action, ScreenName
+from tui.scene import Scene
 from tui.view.key_operation import KeyStore
 from tui.view.model import ClusterView
 
 
 def _no_error() -> str:
     return ""
+
+
+class LessonList(Protocol):
+    """The tutorial's list of lessons, which the demo shows over its running cluster."""
+
+    def handle_action(self, action: Action) -> None:
+        """Move the highlight if the action is a shortcut that does so."""
+        ...
+
+    def handle_click(self, target: object) -> bool:
+        """Highlight the clicked lesson. Return False if the target isn't a lesson."""
+        ...
+
+    def paint_over_demo(self, frame: Frame, scene: Scene) -> Frame: ...
 
 
 class DashboardOptions(Struct, frozen=True):
@@ -45,6 +61,8 @@ class DashboardOptions(Struct, frozen=True):
     """Replaces the HTTP requests of the Keys tab in a simulation."""
     tutorial: bool = False
     """Whether the caller opens the tutorial if the app exits with `SWITCH`."""
+    lesson_list: Callable[[], LessonList] | None = None
+    """Returns the list to show before the app exits with `SWITCH`."""
 
 
 DEFAULT_OPTIONS: Final = DashboardOptions()

@@ -23,7 +23,7 @@ from tui.dashboard.saving import Saver
 from tui.dashboard.selection import after_key, clipboard_text
 from tui.dashboard.slow_replay import SlowMotionReplay
 from tui.dashboard.state import DashboardState
-from tui.keys import BY_ACTION, Host, is_available, start_target
+from tui.keys import BY_ACTION, Host, is_available, start_target, undo_order
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import Move
 
@@ -85,7 +85,8 @@ class Shortcuts:
             and self._select_fault_target(action)
         ):
             return
-        self.faults.do(ORDERS[action], self.feed.view, *((selected,) if selected else ()))
+        order = undo_order(self.host.displayed_scene()) if action == "undo" else ORDERS[action]
+        self.faults.do(order, self.feed.view, *((selected,) if selected else ()))
 
     def _select_fault_target(self, action: Action) -> bool:
         """Select a node for a fault shortcut that was pressed with no node selected. The user is

@@ -17,6 +17,38 @@ LABEL_CHARS_MAX: Final = 24
 """Characters of a key or a value that a notice shows."""
 VALUE_CHARS_MAX: Final = 200
 """Characters that are kept of each value that a read returns."""
+StaleCause = Literal["sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost"]
+STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
+    "sloppy-quorum": (
+        "a fallback counted in the quorum",
+        "A sloppy quorum counts fallback nodes, so two quorums needn't share a node.",
+    ),
+    "rings-differ": (
+        "the two nodes use different rings",
+        "The read and the write used different rings, so each had a quorum of different replicas.",
+    ),
+    "small-quorums": (
+        "R + W is at most N",
+        "R + W is at most N, so two quorums needn't share a node.",
+    ),
+    "other-master": (
+        "another master took the write",
+        "A master answers reads without a quorum, and another master took the write.",
+    ),
+    "lost": (
+        "a replica has lost the write",
+        "A node that acknowledged the write has lost or discarded it.",
+    ),
+}
+"""A phrase and a sentence that explain why a stale read succeeded."""
+
+
+class MissedWrite(Struct, frozen=True):
+    """The acknowledged write that a stale read didn't return."""
+
+    value: str
+    replicas: tuple[NodeId, ...]
+    cause: StaleCause
 
 
 class KeyOperation(Struct, frozen=True):
@@ -40,6 +72,10 @@ class KeyOperation(Struct, frozen=True):
     """The number of concurrent values that the key has after a write."""
     detail: str = ""
     """The reason for a failure or an unknown outcome."""
+    fallbacks: tuple[NodeId, ...] = ()
+    """The nodes in `replicas` that don't own the key."""
+    missed: MissedWrite | None = None
+    """The write that a stale read missed, or None if the operation isn't a stale read."""
 
 
 class KeyStore(Protocol):
@@ -66,6 +102,11 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
     writing = operation.kind == "put"
     noun = "Write" if writing else "Read"
     replicas = joined(list(operation.replicas))
+    if operation.missed is not None:
+        found = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
+        result = f"= {found}" if found else "was not found"
+        cause = STALE_CAUSES[operation.missed.cause][0]
+        return f"Stale read: {key} {result}, because {cause}. {describe_missed_write(operation, limit)}"
     match operation.outcome:
         case "pending":
             return f"{'Writing' if writing else 'Reading'} {key} {via}…"
@@ -87,7 +128,15 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
             return f"{key} {verb} {values}. Read {via} from {replicas}."
 
 
+def describe_missed_write(read: KeyOperation, limit: int = LABEL_CHARS_MAX) -> str:
+    """Return a sentence that compares the nodes of a stale read with those of the write it missed."""
+    assert read.missed is not None
+    value, writers = truncate_label(read.missed.value, limit), joined(read.missed.replicas)
+    return f'{writers} acknowledged "{value}", but the read used {joined(read.replicas)}.'
+
+
 def mark_label(operation: KeyOperation) -> str:
     """Return the label of a finished operation on the timeline."""
     suffix = {"failed": " failed", "unknown": ": outcome unknown"}.get(operation.outcome, "")
+    suffix = ": stale" if operation.missed else suffix
     return f"{operation.kind} {truncate_label(operation.key, 12)}{suffix}"

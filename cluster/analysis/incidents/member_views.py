@@ -37,7 +37,7 @@ from cluster.facts import (
     SuspicionRaised,
     WindowClosed,
 )
-from cluster.values.faults import FAULTS, FaultKind
+from cluster.values.faults import FAULTS, Direction, FaultKind
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.snapshot import RingTable, TreeComparison
 
@@ -152,6 +152,7 @@ class ActiveFault(Struct, frozen=True):
     peers: tuple[NodeId, ...]
     at: int
     id: FactId
+    direction: Direction = "both"
 
 
 class ObservedCluster(Struct, frozen=True, dict=True):
@@ -308,7 +309,9 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
         case FaultInjected() if not FAULTS[payload.kind].makes_unresponsive:
             return cluster  # A corrupt record or a slow disk can't make a node unresponsive.
         case FaultInjected():
-            fault = ActiveFault(payload.kind, payload.subject, payload.peers, fact.at, fact.id)
+            fault = ActiveFault(
+                payload.kind, payload.subject, payload.peers, fact.at, fact.id, payload.direction
+            )
             return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
             return cluster.with_faults(

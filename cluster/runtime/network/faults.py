@@ -17,10 +17,8 @@ from typing import Any, Final, Literal, TypeVar
 
 from msgspec import Struct
 
-from cluster.values.faults import DELAY_MS_MAX, FaultKind
+from cluster.values.faults import DELAY_MS_MAX, Direction, FaultKind
 from cluster.values.members import Address, NodeId
-
-Direction = Literal["both", "in", "out"]
 
 _Number = TypeVar("_Number", int, float)
 

@@ -12,7 +12,15 @@ from cluster.inputs import DrainCommand
 from cluster.sim.faults import Episode, FaultEpisodeInjector
 from cluster.sim.interactive.commands import ManualFault, RejectionCode
 from cluster.sim.simulator import World
-from cluster.values.faults import BY_ORDER, DELAY_MS_MAX, LOST_PERCENT_MAX, FaultOrder, LastingFault
+from cluster.values.faults import (
+    BY_ORDER,
+    DELAY_MS_MAX,
+    LOST_PERCENT_MAX,
+    ONE_WAY,
+    FaultOrder,
+    LastingFault,
+    describe_link,
+)
 
 FIRST_NUMBER: Final = 1_000_000
 """First number for manual episodes, which is far above the numbers of scheduled ones."""
@@ -58,7 +66,7 @@ class ManualFaults:
                 return self._add_node()
             case "undo":
                 return self._undo_last_fault()
-            case "heal":
+            case "heal" | "reconnect":
                 return self._heal()
             case "lose":
                 return self._set_packet_loss(_parse_number(action.subject))
@@ -66,12 +74,13 @@ class ManualFaults:
                 name, _, late_ms = action.subject.partition(",")
                 return self._set_node_delay(name, _parse_number(late_ms))
             case verb:
-                names = tuple(action.subject.split(","))
+                words = action.subject.split(",")
+                names = tuple(word for word in words if word != ONE_WAY)
                 for name in names:
                     if name not in self._world.hosts:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
                 if verb in ("cut", "partition"):
-                    return self._split(verb, names)
+                    return self._split(verb, names, one_way=ONE_WAY in words)
                 return self._apply_to_node(verb, action.subject)
 
     def _heal(self) -> str:
@@ -108,14 +117,14 @@ class ManualFaults:
         self._begin("delay", name, amount=delay_ms * MS)
         return f"packets from {name} are now delayed by {delay_ms:,} ms"
 
-    def _split(self, verb: FaultOrder, names: tuple[str, ...]) -> str:
+    def _split(self, verb: FaultOrder, names: tuple[str, ...], *, one_way: bool) -> str:
         if verb == "cut":
             if len(set(names)) != 2:
                 raise FaultRefusedError(
                     "specify two different nodes to cut the link between them", "invalid-link"
                 )
-            self._begin("cut", *names, amount=1)
-            return f"cut the link between {names[0]} and {names[1]}"
+            self._begin("cut", *names, amount=int(not one_way))
+            return f"cut {describe_link(*names, one_way=one_way)}"
         if len(set(names)) >= len(self._faults.expected):
             raise FaultRefusedError("a partition needs nodes on both sides", "one-sided-partition")
         self._begin("partition", *names)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import gc
 import os
+from collections.abc import Callable
 
 from tui.cli.argument_types import parse_milliseconds, parse_node_count, parse_seconds
 from tui.cli.errors import EXIT_FAILURE, CommandError
@@ -135,11 +136,11 @@ def demo(args: argparse.Namespace) -> int:
         gc.set_threshold(200_000)
         appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
-        from tui.dashboard.app import SWITCH
+        from tui.dashboard.options import LessonList
 
         tutorial = getattr(args, "tutorial", None) if page is None and not args.lasting else None
 
-        def run_once() -> int:
+        def run_once(lesson_list: Callable[[], LessonList] | None = None) -> int:
             with serve_errors_as_command_errors():
                 return run_dashboard(
                     options,
@@ -148,10 +149,10 @@ def demo(args: argparse.Namespace) -> int:
                     appearance,
                     on_view=log.observe if log else None,
                     tutorial=tutorial is not None,
+                    lesson_list=lesson_list,
                 )
 
-        status = run_once()
-        return tutorial(appearance, run_once) if tutorial and status == SWITCH else status
+        return tutorial(appearance, run_once) if tutorial else run_once()
     except LabError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
 

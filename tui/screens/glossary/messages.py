@@ -22,6 +22,8 @@ ENTRIES: Final = (
       "How one side noticed the network split. A node on the other side looks like a failed node.", screens=_FLOW),
     E(("replicas read", "replica read"),
       "Every replica of the key responded to this read, so the result includes the newest version.", screens=_BOTH),
+    E(("stale read", "Stale read", "stale value"),
+      "The read returned an older value than a write that had already been acknowledged.", screens=_BOTH),
     E(("key absent", "absent"), "The read found no value, because the key was never written or was deleted.", screens=_BOTH),
     E(("first hint",), "The first traced write that a fallback stored for the failed node.", screens=_FLOW),
     E(("BACKGROUND",), "Recent examples of the traffic that the cluster and its workload produce.", screens=_FLOW),

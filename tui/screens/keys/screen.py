@@ -245,8 +245,9 @@ def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Bo
     lines = wrap(describe_operation(operation, 200), max(10, area.width - 4))[:3]
     box, rest = area.split_top(len(lines) + 2)
     inner = paint_panel(frame, box, "Your last operation", status=(clock(scene, operation.at, 0),))
+    role = "bad" if operation.missed else _OUTCOME_ROLES.get(operation.outcome, "")
     for row, line in enumerate(lines):
-        _paint_line(frame, inner, row, line, _OUTCOME_ROLES.get(operation.outcome, ""))
+        _paint_line(frame, inner, row, line, role)
     return rest
 
 

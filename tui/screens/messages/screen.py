@@ -26,6 +26,7 @@ from tui.screens.messages.true_scale import (
     untraced_message_lines,
 )
 from tui.screens.observed.traffic import paint_traffic_screen
+from tui.screens.panels.followed import find_stale_read
 from tui.status.health.cluster_state import cluster_state
 from tui.status.stories.sequence import has_client_request
 from tui.status.stories.story import (
@@ -46,6 +47,7 @@ from tui.status.stories.story_text import (
 )
 from tui.status.stories.trace_index import TraceIndex
 from tui.view.format import StatusLine, counted, listed
+from tui.view.key_operation import describe_operation
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
@@ -87,6 +89,8 @@ def _trace_status_line(scene: Scene, story: Story | None) -> StatusLine | None:
         "UNAVAILABLE",
     ):
         return None
+    if (read := find_stale_read(scene, story)) is not None:
+        return StatusLine(describe_operation(read), "bad")
     return summarize_trace(story)
 
 

@@ -9,7 +9,7 @@ from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
-from tui.screens.panels.followed import trace_replay_progress
+from tui.screens.panels.followed import find_stale_read, trace_replay_progress
 from tui.screens.panels.ring_state import short_labels
 from tui.status.stories.sequence import (
     SequenceDiagram,
@@ -20,6 +20,7 @@ from tui.status.stories.story import Story, operation_kind, operation_result
 from tui.status.stories.story_text import trace_title
 from tui.status.text.external_systems import unavailable_reason
 from tui.view.format import counted, latency
+from tui.view.key_operation import STALE_CAUSES
 from tui.view.memo import IdentityCache
 from tui.view.message_rates import MessageFamily, message_rates_by_family
 from tui.view.model import ClusterView
@@ -41,7 +42,8 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if box.width < 4 or box.height < 2:
         return
     story, played = trace_replay_progress(scene)
-    diagram = sequence_diagram_of(story, scene.view) if story is not None else None
+    stale_read = find_stale_read(scene, story) if story is not None else None
+    diagram = sequence_diagram_of(story, scene.view, stale_read) if story is not None else None
     # A sampled cluster traces too few messages for a background exchange to be complete.
     incomplete = story is not None and story.subject == "exchange" and scene.view.sample is not None
     if story is None or diagram is None or not diagram.rows or incomplete:
@@ -100,6 +102,9 @@ def _render(
     legend = [[(idle, "muted")]] if idle else []
     if missing := unavailable_reason(scene.view, "messages"):
         legend = [[(missing, "muted")]]
+    if (read := find_stale_read(scene, story)) and read.missed:
+        cause = STALE_CAUSES[read.missed.cause][0]
+        legend = [[(first_fitting((f"stale, because {cause}", cause), box.width - 6), "bad")]]
     content = paint_panel(
         panel,
         Box(0, 0, box.width, box.height),

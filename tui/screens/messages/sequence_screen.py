@@ -18,6 +18,7 @@ from tui.screens.messages.sequence_diagram import (
 )
 from tui.screens.messages.sequence_panel import count_idle_nodes
 from tui.screens.panels.cluster_picture import paint_ring_panel
+from tui.screens.panels.followed import find_stale_read
 from tui.screens.panels.wrapping import wrap
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import Story
@@ -36,7 +37,7 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 
 def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
-    diagram = sequence_diagram_of(story, scene.view)
+    diagram = sequence_diagram_of(story, scene.view, find_stale_read(scene, story))
     selected = selected_row_index(diagram, scene.story_selection)
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
     entries = story_entries(
@@ -112,7 +113,7 @@ def _paint_entry(frame: Frame, line: Box, entry: StoryEntry, selected: bool) -> 
 def _paint_sequence(
     frame: Frame, scene: Scene, box: Box, story: Story, selected: int | None, position: str
 ) -> None:
-    diagram = sequence_diagram_of(story, scene.view)
+    diagram = sequence_diagram_of(story, scene.view, find_stale_read(scene, story))
     count = len(diagram.rows)
     status = counted(count, "step") if selected is None else f"step {selected + 1} of {count}"
     content = box.inset(1, 1)

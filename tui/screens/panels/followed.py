@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from cluster.outbox import format_key
 from cluster.values.members import NodeId
 from tui.scene import Scene
 from tui.status.stories.sequence import CLIENT, SequenceRow, sequence_diagram_of
-from tui.status.stories.story import Story
+from tui.status.stories.story import Story, operation_kind
 from tui.status.stories.story_playback import SavedTraces, count_played_rows, refresh_saved_traces
+from tui.view.key_operation import KeyOperation
 
 ARROWS_MAX: Final = 4
 
@@ -53,6 +55,15 @@ def trace_replay_progress(scene: Scene) -> tuple[Story | None, int]:
     if not scene.motion or (scene.simulated is not None and scene.simulated.paused):
         return kept.playing, count
     return kept.playing, min(count, count_played_rows(kept, scene.now))
+
+
+def find_stale_read(scene: Scene, story: Story) -> KeyOperation | None:
+    """Return the user's stale read that a trace shows, or None if it shows something else."""
+    for operation in reversed(scene.finished_operations):
+        key = format_key(operation.key.encode(errors="replace"))
+        if (key, operation.node) == (story.key, story.about) and operation.at <= story.began:
+            return operation if operation.missed and operation_kind(story) == "get" else None
+    return None
 
 
 def shown_arrows(scene: Scene) -> tuple[MessageArrow, ...]:

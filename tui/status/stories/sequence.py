@@ -32,6 +32,7 @@ from tui.status.state.system import engine_info
 from tui.status.stories.message_terms import labels_for_message_kind
 from tui.status.stories.story import LEARNERS_MAX, MessageArrow, Story
 from tui.view.format import counted, joined, latency
+from tui.view.key_operation import STALE_CAUSES, KeyOperation, describe_missed_write
 from tui.view.memo import IdentityCache
 from tui.view.message_rates import message_family_of
 from tui.view.model import ClusterView
@@ -78,14 +79,39 @@ class SequenceDiagram(Struct, frozen=True):
 _DIAGRAMS: Final = IdentityCache[SequenceDiagram](32)
 
 
-def sequence_diagram_of(story: Story, view: ClusterView) -> SequenceDiagram:
-    """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster."""
+def sequence_diagram_of(
+    story: Story, view: ClusterView, stale_read: KeyOperation | None = None
+) -> SequenceDiagram:
+    """Return the sequence diagram of a trace. `view` is used only to determine the kind of cluster.
+    `stale_read` is the operation that the trace shows, if it is a stale read.
+    """
     node = view.nodes.get(story.about)
     architecture = node.architecture if node is not None else "masterless"
     polled = engine_info(view) is not None
-    return _DIAGRAMS.get(
+    diagram = _DIAGRAMS.get(
         story, (architecture, polled), lambda: _build_diagram(story, architecture, polled)
     )
+    if stale_read is None:
+        return diagram
+    return _DIAGRAMS.get(diagram, stale_read, lambda: _mark_as_stale(diagram, stale_read))
+
+
+def _mark_as_stale(diagram: SequenceDiagram, read: KeyOperation) -> SequenceDiagram:
+    """Return a diagram whose decision and response say that the read is stale, and why."""
+    assert read.missed is not None
+    phrase, sentence = STALE_CAUSES[read.missed.cause]
+    labels = {
+        "decision": (f"✕ stale: {phrase}", "✕ stale read", "✕ stale"),
+        "reply": ("stale value", "stale"),
+    }
+    text = (describe_missed_write(read), sentence)
+    rows = (
+        replace(row, labels=labels[row.shape], role="bad", topic="Stale read", explanation=text)
+        if isinstance(row.fact.payload, OperationFinished) and row.shape in labels
+        else row
+        for row in diagram.rows
+    )
+    return replace(diagram, rows=tuple(rows))
 
 
 def _build_diagram(story: Story, architecture: ArchitectureName, polled: bool) -> SequenceDiagram:

@@ -68,6 +68,10 @@ _FAULT_SENTENCES: Final[dict[FaultKind, str]] = {
     "undrain": "{node} may own partitions again",
     "rot": "Records on {node}'s disk were corrupted",
 }
+_ONE_WAY_SENTENCES: Final = {
+    "out": "Packets from {node} to {peers} are being dropped",
+    "in": "Packets from {peers} to {node} are being dropped",
+}
 _FAULT_END_SENTENCES: Final[dict[FaultKind, str]] = {
     "kill": "{node} was restarted",
     "pause": "{node} was resumed",
@@ -79,7 +83,9 @@ _FAULT_END_SENTENCES: Final[dict[FaultKind, str]] = {
 def fault_sentence(payload: FaultInjected | FaultHealed) -> str:
     """Describe a fault or its end in a whole sentence, such as "n4 was killed"."""
     node, peers = payload.subject, joined(payload.peers) or "the other nodes"
-    if isinstance(payload, FaultInjected):
+    if isinstance(payload, FaultInjected) and payload.direction != "both":
+        template = _ONE_WAY_SENTENCES[payload.direction]
+    elif isinstance(payload, FaultInjected):
         template = _FAULT_SENTENCES.get(payload.kind, f"{{node}} {FAULTS[payload.kind].done}")
     else:
         default = f"{{node}} was {FAULTS[payload.kind].ended}" if node else "The network was healed"
@@ -101,7 +107,8 @@ def transport_fault_text(payload: FaultInjected) -> str:
             late = [f"{ms} ms to {peer}" for peer, ms in amounts]
             return f"delays packets: {', '.join(late)}" if late else f"delays packets to {peers}"
         case _:
-            return f"is cut off from {peers}"
+            verbs = {"both": "is cut off from", "out": "can't send to", "in": "can't receive from"}
+            return f"{verbs[payload.direction]} {peers}"
 
 
 # --- membership disagreements and changes ----------------------------------------------------------

@@ -1,0 +1,30 @@
+"""The demo keeps its cluster and its history while the list of lessons is open."""
+
+from __future__ import annotations
+
+from talk.learn.menu import LessonMenu
+from talk.learn.progress import CompletedLessons
+from tests.talk.learn.support import short_lesson
+from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text, shown
+from tui.dashboard.options import DashboardOptions
+
+
+async def test_only_starting_a_lesson_stops_the_demo(tmp_path) -> None:
+    lessons = (short_lesson(), short_lesson("quorum", "majority"))
+    menu, injector = LessonMenu(lessons, CompletedLessons(tmp_path / "progress")), FakeHands()
+    injector.go.set()
+    options = DashboardOptions(screen="events", tutorial=True, lesson_list=lambda: menu)
+    app = dashboard(hands=injector, options=options)
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        view = app.feed.view
+        await pilot.press("t")
+        await see_text(pilot, "Lessons")
+        await pilot.press("a", "2", "escape")
+        await see(pilot, lambda: "Lessons" not in shown(app))
+        assert (injector.done, app.state.selection.screen) == ([], "events")
+        assert app.feed.view is view
+        await pilot.press("t", "enter")
+        await see(pilot, lambda: injector.done == ["stop"])
+    assert app.switching
+    assert menu.lesson is lessons[1]

@@ -1,0 +1,69 @@
+"""Recognizes reads that missed a write which this dashboard saw acknowledged, and explains them.
+
+The dashboard runs its operations one at a time, so every finished write precedes the next read. A
+value that the dashboard has never written or read can come from a later write of another client, so
+a read that returns such a value is never called stale.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.values.members import NodeId
+from tui.status.details.key_detail import locate_key
+from tui.status.state.masters import architecture_of
+from tui.status.state.placement import write_and_read_quorums
+from tui.view.key_operation import KeyOperation, MissedWrite, StaleCause, format_stored_value
+from tui.view.model import ClusterView
+
+
+def annotate_operation(
+    operation: KeyOperation, earlier: Sequence[KeyOperation], view: ClusterView
+) -> KeyOperation:
+    """Return a finished operation with its fallback nodes and, for a stale read, the write that it
+    missed. `earlier` has the dashboard's previous operations, oldest first.
+    """
+    operation = replace(operation, fallbacks=_find_fallback_nodes(operation, view))
+    history = [other for other in earlier if other.key == operation.key]
+    writes = [i for i, other in enumerate(history) if (other.kind, other.outcome) == ("put", "ok")]
+    if operation.kind != "get" or operation.outcome not in ("ok", "absent") or not writes:
+        return operation
+    write = history[writes[-1]]
+    older = {value for other in history[: writes[-1]] for value in _known_values(other)}
+    newer = {
+        v for other in history[writes[-1] :] if other.kind == "put" for v in _known_values(other)
+    }
+    if not {*operation.values} <= older - newer:
+        return operation
+    cause = _find_stale_cause(operation, write, view)
+    if cause == "lost" and not operation.values and architecture_of(view) != "failover":
+        return operation  # Another client may have deleted the key.
+    return replace(operation, missed=MissedWrite(write.value, write.replicas, cause))
+
+
+def _known_values(operation: KeyOperation) -> tuple[str, ...]:
+    """Return the values that an operation read or might have written, as a read displays them."""
+    if operation.kind == "get" or operation.outcome == "failed":
+        return operation.values
+    return (format_stored_value(operation.value.encode()),)
+
+
+def _find_fallback_nodes(operation: KeyOperation, view: ClusterView) -> tuple[NodeId, ...]:
+    """Return the nodes in an operation's quorum that don't own the key on its entry point's ring."""
+    node = view.nodes.get(operation.node)
+    _, _, owners = locate_key(operation.key, node.ring if node else None)
+    return tuple(name for name in operation.replicas if owners and name not in owners)
+
+
+def _find_stale_cause(read: KeyOperation, write: KeyOperation, view: ClusterView) -> StaleCause:
+    if not {*read.replicas}.isdisjoint(write.replicas):
+        return "lost"
+    if architecture_of(view) != "masterless":
+        return "other-master"
+    if read.fallbacks or write.fallbacks:
+        return "sloppy-quorum"
+    node = view.nodes.get(read.node)
+    is_small = node and node.ring and 0 < sum(write_and_read_quorums(view)) <= node.ring.replicas
+    return "small-quorums" if is_small else "rings-differ"
