@@ -55,3 +55,7 @@ class Evidence(Struct, frozen=True, array_like=True):
     """A noun phrase that completes "3 nodes serve ...". It is empty if the system serves no
     requests of its own, in which case the effect of a failure can't be predicted.
     """
+    probed: tuple[NodeId, ...] = ()
+    """The members of a large cluster that passed their own checks, although their member lists
+    weren't compared.
+    """

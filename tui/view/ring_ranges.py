@@ -10,6 +10,7 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
+from operator import sub
 
 from msgspec.structs import replace
 
@@ -47,7 +48,7 @@ def range_lengths(layout: RingLayout) -> list[int]:
     if not ends:
         return []
     previous = (ends[-1] - ring_size(layout), *ends)
-    return [end - start for start, end in zip(previous, ends, strict=False)]
+    return list(map(sub, ends, previous))
 
 
 def range_index_at(layout: RingLayout, position: int) -> int:
@@ -60,15 +61,13 @@ def owners_of(layout: RingLayout, index: int) -> tuple[NodeId, ...]:
     return tuple(layout.members[owner] for owner in layout.owners[index])
 
 
-@lru_cache(maxsize=256)
-def _range_totals_by_owners(layout: RingLayout) -> dict[frozenset[NodeId], tuple[int, int]]:
-    """Return a (range count, position count) pair for each distinct set of owners."""
-    totals: dict[frozenset[NodeId], tuple[int, int]] = {}
-    for index, length in enumerate(range_lengths(layout)):
-        owners = frozenset(owners_of(layout, index))
-        ranges, positions = totals.get(owners, (0, 0))
-        totals[owners] = (ranges + 1, positions + length)
-    return totals
+@lru_cache(maxsize=64)
+def _positions_by_member(layout: RingLayout) -> list[int]:
+    positions = [0] * len(layout.members)
+    for owners, length in zip(layout.owners, range_lengths(layout), strict=True):
+        for owner in set(owners):
+            positions[owner] += length
+    return positions
 
 
 def ownership_fractions(layout: RingLayout) -> dict[NodeId, float]:
@@ -76,11 +75,8 @@ def ownership_fractions(layout: RingLayout) -> dict[NodeId, float]:
 
     The fractions add up to the number of replicas.
     """
-    positions = dict.fromkeys(layout.members, 0)
-    for owners, (_, length) in _range_totals_by_owners(layout).items():
-        for name in owners:
-            positions[name] += length
-    return {name: length / ring_size(layout) for name, length in positions.items()}
+    positions = zip(layout.members, _positions_by_member(layout), strict=True)
+    return {name: length / ring_size(layout) for name, length in positions}
 
 
 def range_counts_by_node(layout: RingLayout) -> dict[NodeId, int]:
@@ -93,13 +89,21 @@ def below(layout: RingLayout, down: Collection[NodeId], min_live_owners: int) ->
     """Return the number of ranges with fewer than `min_live_owners` live owners, and their fraction of the
     ring. Owners that aren't in `down` are live.
     """
-    affected = [
-        totals
-        for owners, totals in _range_totals_by_owners(layout).items()
-        if len(owners.difference(down)) < min_live_owners
-    ]
-    positions = sum(length for _, length in affected)
-    return sum(ranges for ranges, _ in affected), positions / ring_size(layout)
+    return ranges_below(layout, frozenset(down), min_live_owners)[:2]
+
+
+@lru_cache(maxsize=256)
+def ranges_below(
+    layout: RingLayout, down: frozenset[NodeId], min_live_owners: int
+) -> tuple[int, float, frozenset[NodeId]]:
+    """Return the result of `below`, followed by all owners of those ranges."""
+    live = {index for index, name in enumerate(layout.members) if name not in down}
+    counts = map(len, map(live.intersection, layout.owners))
+    affected = [index for index, count in enumerate(counts) if count < min_live_owners]
+    lengths = range_lengths(layout) if affected else []
+    owners = {owner for index in affected for owner in layout.owners[index]}
+    fraction = sum(lengths[index] for index in affected) / ring_size(layout)
+    return len(affected), fraction, frozenset(layout.members[owner] for owner in owners)
 
 
 def differing_fraction(first: RingLayout, second: RingLayout) -> float:

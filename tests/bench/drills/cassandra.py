@@ -131,14 +131,19 @@ class Drill(System):
         return self.rig.host(node)
 
     def requests(self, node: int) -> list[Request]:
-        """Besides "read" and "write", the operations are "connect" and "read at ALL"."""
+        """While all nodes run, "connect" and "read at ALL" must succeed too. Otherwise the drill
+        asks only whether QUORUM works through the nodes that accept clients, as `--without` does.
+        """
+        all_run = len(self.rig.running()) == self.node_count
+        if not all_run and not self.is_readable(node):
+            return []
         planned: dict[Request, tuple[str, str]] = {}
         for end, key in self._keys.items():
             read, subject = f"SELECT body FROM shop.items WHERE id = {key}", f"range ..{end}"
             write = f"UPDATE shop.items SET note = 'through {node}' WHERE id = {key}"
             planned[Request("read", subject)] = read, "QUORUM"
             planned[Request("write", subject)] = write, "QUORUM"
-            if len(self.rig.running()) == self.node_count:
+            if all_run:
                 planned[Request("read at ALL", subject)] = read, "ALL"
         errors = dict.fromkeys(planned, "not sent")
         try:
@@ -204,7 +209,7 @@ class Drill(System):
         return reason["nodes"] if names_cause or self.claim(reason) else super().blamed(reason)
 
     def _fails_at_quorum(self, node: int) -> bool:
-        return any(request.error for request in self.requests(node))
+        return not self.is_readable(node) or any(r.error for r in self.requests(node))
 
     def _has_stopped_writing(self, node: int) -> bool:
         """Write through a node, and return whether it has reacted to its full disk."""

@@ -26,7 +26,7 @@ from cluster.values.snapshot import EngineInfo, HintCount
 from tui.engines.addresses import parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
-from tui.engines.cassandra.client import TERMS, CassandraClient
+from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
 from tui.engines.cassandra.connection import Access
 from tui.engines.cassandra.evidence import evidence_of, skipped_checks
 from tui.engines.cassandra.liveness import CRASH_KINDS, PAUSE_US, LivenessEstimator
@@ -43,6 +43,8 @@ from tui.view.format import joined, size
 PORT: Final = 9042
 FIRST_POLLS_MAX: Final = 8
 """Maximum number of additional polls, at the fast interval, before the first report."""
+PRIMARIES_MAX: Final = 128
+"""Number of primary endpoints beyond which a node with a problem stays secondary."""
 HINT_DELAY_US: Final = 30_000_000
 """A node lists its open hint file only when it starts the delivery, which it tries every 10 seconds
 once the target is up and has the same schema.
@@ -65,12 +67,14 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
     schedule = Schedule(
         fast_s=0.5, slow_s=1.0, refresh_s=2.0, patience_s=0.4, overdue_s=3.0, timeout_s=5.0,
         first_timeout_s=10.0, late_timeout_s=8.0, retry_s=1.0,
+        view_entries_max=32**2, secondaries_per_poll=2, concurrency=32,
     )  # fmt: skip
 
     def __init__(self, addresses: list[Address], access: Access) -> None:
         super().__init__(addresses)
         self.terms = TERMS._replace(tls=access.tls is not None)
         self._access = access
+        self._names = NodeNames()
         self._estimator = LivenessEstimator()
         self._recovery = Recovery()
         self._state: ClusterState | None = None
@@ -80,7 +84,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         """
 
     def connect(self, endpoint: Endpoint[NodeReport]) -> CassandraClient:
-        return CassandraClient(endpoint, self._access)
+        return CassandraClient(endpoint, self._access, self._names)
 
     def identify(self, reply: NodeReport) -> str:
         return reply.name
@@ -97,6 +101,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         has_tls_port = self._access.tls and own and not own.client_address.endswith(f":{port}")
         for name in reply.verdicts.keys() & reply.gossip.keys():
             row = reply.gossip[name]
+            if row.client_address and not has_tls_port:
+                yield Peer(name, (row.client_address,))
+                continue
             host = f"[{row.address}]" if ":" in row.address else row.address
             announced = row.client_address or Address(f"{host}:{port}")
             other = Address(f"{announced.rpartition(':')[0]}:{port}")
@@ -152,7 +159,8 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         yield from self._recovery.findings(state)
         # A joining node has no open client port, and `availability` reports hung owners.
         covered = {*state.joining, *availability.unresponsive_owners(state, "timeout")}
-        yield from super().check(replies, {n: e for n, e in errors.items() if n not in covered})
+        compared = {name: reply for name, reply in replies.items() if not reply.is_probe}
+        yield from super().check(compared, {n: e for n, e in errors.items() if n not in covered})
 
     def evidence(
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
@@ -167,7 +175,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         errors = {
             name: e.error for e in endpoints if e.error and (name := self.name_of(e)) not in replies
         }
-        if not replies:
+        if all(reply.is_probe for reply in replies.values()):
             return None
         # A pause is harmless only while all other nodes work.
         crashed = [e for e in endpoints if e.error and e.error.kind in CRASH_KINDS]
@@ -184,7 +192,20 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
                 self._addresses |= {NodeId(p.id): p.addresses[0] for p in self.peers(reply)}
         self._addresses |= {name: reply.address for name, reply in state.reports.items()}
         self._recovery.update(state)
+        self._promote_troubled_nodes(state)
         return state
+
+    def _promote_troubled_nodes(self, state: ClusterState) -> None:
+        """Poll a secondary node fully and continuously once it has a problem, or stores hints."""
+        endpoints, accused = self.poller.endpoints, frozenset[NodeId]().union(*state.views)
+        troubled = [
+            e
+            for e in endpoints
+            if not e.primary
+            and (e.error or e.id in accused or (e.reply and (e.reply.links or e.reply.hints)))
+        ]
+        for endpoint in troubled[: max(0, PRIMARIES_MAX - sum(e.primary for e in endpoints))]:
+            endpoint.primary = True
 
     async def report(self, responded: Sequence[Endpoint[NodeReport]], every_us: int) -> Poll:
         is_first, state = self._state is None, self._update_state()
@@ -197,6 +218,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             await self.poller.poll()
             responded = [e for e in self.poller.endpoints if e.error is None]
             state = self._update_state()
+        responded = [e for e in responded if e.reply and not e.reply.is_probe]
         if state is None:
             return await super().report(responded, every_us)
         # The first response includes a login, which can take seconds on a busy node.

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from functools import lru_cache
 from ipaddress import ip_address
 from typing import Final
@@ -48,6 +48,8 @@ from tui.engines.cassandra.replies import (
     parse_duration_us,
     parse_names,
     parse_release,
+    parse_tokens,
+    probe_conditions,
 )
 from tui.engines.errors import PollError, SystemWording, classify_connection_error
 from tui.engines.poller import Endpoint, SlowQueryError
@@ -63,15 +65,35 @@ GOSSIP_WAIT_S: Final = 4.0
 OPTIONAL: Final = (SettingRow, OutboundRow, HintRow, StreamRow)
 
 
+class NodeNames:
+    """Names each member by its IP address, as nodetool does. The name includes the storage port if
+    several members share the address. A probe lists no other members, so all clients share this.
+    """
+
+    def __init__(self) -> None:
+        self._shared_hosts: set[str] = set()
+
+    def learn(self, members: Iterable[GossipRow]) -> None:
+        counts = Counter(_canonical_ip(row.address) for row in members)
+        self._shared_hosts |= {host for host, count in counts.items() if count > 1}
+
+    def name_of(self, host: str, port: int) -> NodeId:
+        host = _canonical_ip(host)
+        return NodeId(_format_address(host, port) if host in self._shared_hosts else host)
+
+
 class CassandraClient:
     """A client for one Cassandra node."""
 
-    def __init__(self, endpoint: Endpoint[NodeReport], access: Access) -> None:
+    def __init__(self, endpoint: Endpoint[NodeReport], access: Access, names: NodeNames) -> None:
+        self._names = names
         self._address = endpoint.address
         self._access = access
+        self._endpoint = endpoint
         self._on_change = endpoint.report_change
-        self._extend_timeout = endpoint.extend_timeout
         self._connection: Connection | None = None
+        self._conditions: dict[type, str] = {}
+        """The conditions of a probe. They are empty for a primary endpoint."""
         self._gossip_query: asyncio.Task[tuple[GossipRow, ...]] | None = None
         self._liveness = PeerLivenessTracker()
         self._links = LinkTracker()
@@ -81,6 +103,8 @@ class CassandraClient:
         self._unread: dict[str, str] = {}
 
     async def fetch(self) -> NodeReport:
+        if self._conditions and self._endpoint.primary:
+            await self.close()
         is_new = self._connection is None
         connection = self._connection or Connection(self._address, self._on_event, self._on_change)
         self._connection = connection
@@ -89,6 +113,9 @@ class CassandraClient:
                 self._liveness, self._topology = PeerLivenessTracker(), None
                 await connection.open(self._access)
                 await self._check_version(connection)
+                self._conditions = {}
+                if not self._endpoint.primary:
+                    self._conditions = probe_conditions(*await self._read(connection, LocalRow))
             return await self._read_node(connection)
         except QueryError as error:
             reason = (
@@ -118,9 +145,11 @@ class CassandraClient:
         """Read the rows of one table. If the table is optional, and it is missing or the user lacks
         permission to read it, return no rows.
         """
-        table = TABLES[row]
+        table, statement = TABLES[row], ALLOWED[row] + self._conditions.get(row, "")
+        if row is PeerRow and self._conditions:
+            return ()
         try:
-            rows = decode_rows(row, await connection.query(ALLOWED[row]))
+            rows = decode_rows(row, await connection.query(statement))
         except QueryError as error:
             if error.lacks_auth_replicas or error.code not in (UNAUTHORIZED, INVALID_QUERY):
                 raise
@@ -146,7 +175,7 @@ class CassandraClient:
         so a repeated query would only block another one of its threads.
         """
         if not query.done():
-            self._extend_timeout(GOSSIP_WAIT_S + CONNECT_TIMEOUT_S)
+            self._endpoint.extend_timeout(GOSSIP_WAIT_S + CONNECT_TIMEOUT_S)
             await asyncio.wait([query], timeout=GOSSIP_WAIT_S)
         if not query.done():
             raise SlowQueryError(
@@ -168,11 +197,12 @@ class CassandraClient:
             self._read(connection, StreamRow),
         )
         members = await self._await_gossip(query)
-        name_of = _make_node_namer((row.address, row.port) for row in members)
+        self._names.learn(members)
+        name_of = self._names.name_of
         gossip = {name_of(row.address, row.port): _normalize_client_address(row) for row in members}
         at, membership = clock.now(), {n: (row.status, row.schema) for n, row in gossip.items()}
         if self._topology is None or membership != self._membership or at >= self._topology_due:
-            self._topology = await self._read_topology(connection, name_of)
+            self._topology = await self._read_topology(connection)
             changed = membership != self._membership
             self._topology_due = at + (FOLLOW_UP_US if changed else TOPOLOGY_US)
             self._membership = membership
@@ -203,11 +233,11 @@ class CassandraClient:
             {**self._unread},
             self._links.update(outbound, at),
             at,
+            bool(self._conditions),
         )
 
-    async def _read_topology(
-        self, connection: Connection, name_of: Callable[[str, int], NodeId]
-    ) -> Topology:
+    async def _read_topology(self, connection: Connection) -> Topology:
+        name_of = self._names.name_of
         (local,), peers, keyspaces, setting_rows = await asyncio.gather(
             self._read(connection, LocalRow),
             self._read(connection, PeerRow),
@@ -225,10 +255,10 @@ class CassandraClient:
         owners = [
             TokenOwner(
                 name_of(row.peer, row.peer_port), row.data_center or "", row.rack or "",
-                tuple(sorted(map(int, row.tokens))) if partitioner == MURMUR3 else (),
+                parse_tokens(bytes(row.tokens)) if partitioner == MURMUR3 else (),
             )
             for row in (own, *peers)
-            if row.tokens
+            if bytes(row.tokens) not in (b"null", b"[]")
         ]  # fmt: skip
         ignored = {*INTERNAL_KEYSPACES, *(() if connection.authenticated else ("system_auth",))}
         shown = [row for row in keyspaces if row.keyspace_name not in ignored]
@@ -281,18 +311,14 @@ def _parse_address(text: str) -> tuple[str, int]:
     return host, int(port)
 
 
+@lru_cache(maxsize=4_096)
+def _client_address(text: str) -> Address:
+    return _format_address(*_parse_address(text))
+
+
 def _normalize_client_address(row: GossipRow) -> GossipRow:
     text = row.native_address_and_port
     if not text:
         return row
-    return replace(row, native_address_and_port=_format_address(*_parse_address(text)))
-
-
-def _make_node_namer(members: Iterable[tuple[str, int]]) -> Callable[[str, int], NodeId]:
-    """Return a function that names a member by its IP address, as nodetool does. The name includes
-    the storage port if several members share the address.
-    """
-    counts = Counter(_canonical_ip(host) for host, _ in members)
-    return lambda host, port: NodeId(
-        _format_address(host, port) if counts[_canonical_ip(host)] > 1 else _canonical_ip(host)
-    )
+    address = _client_address(text)
+    return row if address == text else replace(row, native_address_and_port=address)

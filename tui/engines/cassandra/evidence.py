@@ -21,7 +21,8 @@ from tui.view.format import joined
 
 def evidence_of(state: ClusterState) -> Evidence:
     members = () if _unknown_versions(state) else ordered(state.members)
-    return Evidence(members, (*_keyspaces(state), *_operations(state)))
+    probed = ordered(state.reports.keys() - state.compared.keys())
+    return Evidence(members, (*_keyspaces(state), *_operations(state)), probed=probed)
 
 
 def _keyspaces(state: ClusterState) -> Iterator[Requirement]:

@@ -68,7 +68,7 @@ def _check_login_replicas(state: ClusterState) -> Iterator[Finding]:
 
 def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
     common: tuple[TokenOwner, ...] = tuple(state.owners.values())
-    others = [name for name, report in state.reports.items() if report.topology.owners != common]
+    others = [name for name, report in state.compared.items() if report.topology.owners != common]
     if others:
         listed = {node for name in others for node in state.reports[name].topology.owners}
         disputed = ordered({node.name for node in listed.symmetric_difference(common)})

@@ -8,9 +8,9 @@ second node from a rack only if the data centre has fewer racks than replicas. T
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
+from operator import add
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -19,7 +19,7 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.checks import quorum_size
 from tui.view.murmur3 import HIGHEST_TOKEN, LOWEST_TOKEN
-from tui.view.ring_ranges import build_layout, owners_of, range_lengths, ring_size
+from tui.view.ring_ranges import ranges_below
 
 TERMS: Final = RingTerms("keyspace", "token range", "replica", "partition key", "QUORUM")
 ANY_DC: Final = ""
@@ -63,49 +63,64 @@ def parse_replication_factors(replication: Mapping[str, str]) -> Factors | None:
 @lru_cache(maxsize=64)
 def place(owners: tuple[TokenOwner, ...], factors: Factors) -> RingLayout:
     """Compute the ring layout of a keyspace from the token owners and the replication factors."""
-    replicas: dict[int, list[NodeId]] = {token: [] for node in owners for token in node.tokens}
+    nodes = sorted(owners, key=lambda node: node.name)
+    owner_of = {token: index for index, node in enumerate(nodes) for token in node.tokens}
+    ends = sorted(owner_of)
+    replicas: list[tuple[int, ...]] = [()] * len(ends)
     for dc, factor in factors:
-        nodes = [node for node in owners if dc in (ANY_DC, node.dc)]
-        ring = sorted(((t, node) for node in nodes for t in node.tokens), key=lambda e: e[0])
-        tokens, walk = [token for token, _ in ring], [node for _, node in ring]
-        repeats = factor if dc == ANY_DC else factor - len({node.rack for node in nodes})
-        chosen = [_walk(walk, i, min(factor, len(nodes)), repeats) for i in range(len(walk))]
-        for end, names in replicas.items() if chosen else ():
-            names += chosen[bisect_left(tokens, end) % len(chosen)]
+        racks = {
+            i: node.rack if dc else "" for i, node in enumerate(nodes) if dc in (ANY_DC, node.dc)
+        }
+        tokens = ends if len(racks) == len(nodes) else [t for t in ends if owner_of[t] in racks]
+        chosen = _choose_replicas([owner_of[token] for token in tokens], racks, factor)
+        if chosen and tokens is not ends:
+            chosen = [chosen[bisect_left(tokens, end) % len(chosen)] for end in ends]
+        replicas = [*map(add, replicas, chosen)] or replicas
     total = sum(factor for _, factor in factors)
     # If there are too few nodes, QUORUM still depends on the configured factors.
-    placed = max(map(len, replicas.values()), default=0) or total
-    template = RingLayout(
-        (), (), (), LOWEST_TOKEN, HIGHEST_TOKEN, placed, quorum_size(total), "murmur3", TERMS
-    )
-    return build_layout(template, replicas, (node.name for node in owners))
+    placed = max(map(len, replicas), default=0) or total
+    return RingLayout(
+        tuple(node.name for node in nodes), tuple(ends), tuple(replicas), LOWEST_TOKEN, HIGHEST_TOKEN,
+        placed, quorum_size(total), "murmur3", TERMS,
+    )  # fmt: skip
 
 
-def _walk(ring: Sequence[TokenOwner], start: int, replica_count: int, repeats: int) -> list[NodeId]:
-    """Walk the ring from index `start`, and choose up to `replica_count` nodes as replicas. At most
-    `repeats` of these nodes can be in a rack that already has a replica.
+def _choose_replicas(
+    ring: Sequence[int], racks: Mapping[int, str], factor: int
+) -> list[tuple[int, ...]]:
+    """Return the replicas of the range that ends at each token. `ring` has the tokens' owners.
+
+    The replicas of a range are among its token's owner and the next range's replicas, so only the
+    first range needs a walk around the ring.
     """
-    names: list[NodeId] = []
-    racks: set[str] = set()
-    for offset in range(len(ring)):
-        node = ring[(start + offset) % len(ring)]
-        if node.name in names or (node.rack in racks and repeats <= 0):
+    count, repeats = min(factor, len(racks)), factor - len({*racks.values()})
+    replicas = _walk(ring, racks, count, repeats)
+    chosen: list[tuple[int, ...]] = []
+    for node in reversed(ring):
+        replicas = _walk((node, *replicas), racks, count, repeats)
+        chosen.append(replicas)
+    return chosen[::-1]
+
+
+def _walk(
+    ring: Iterable[int], racks: Mapping[int, str], count: int, repeats: int
+) -> tuple[int, ...]:
+    """Choose the first `count` nodes as replicas. At most `repeats` of these nodes can be in a rack
+    that already has a replica.
+    """
+    nodes: tuple[int, ...] = ()
+    used: tuple[str, ...] = ()
+    for node in ring:
+        if racks[node] not in used:
+            used += (racks[node],)
+        elif repeats > 0 and node not in nodes:
+            repeats -= 1
+        else:
             continue
-        repeats -= node.rack in racks
-        racks.add(node.rack)
-        names.append(node.name)
-        if len(names) == replica_count:
+        nodes += (node,)
+        if len(nodes) == count:
             break
-    return names
-
-
-@lru_cache(maxsize=64)
-def replica_sets(layout: RingLayout) -> tuple[ReplicaSet, ...]:
-    """Return the distinct sets of replicas of a ring."""
-    lengths = Counter[frozenset[NodeId]]()
-    for index, length in enumerate(range_lengths(layout)):
-        lengths[frozenset(owners_of(layout, index))] += length
-    return tuple(ReplicaSet(nodes, length / ring_size(layout)) for nodes, length in lengths.items())
+    return nodes
 
 
 def under_replicated_ranges(
@@ -114,6 +129,5 @@ def under_replicated_ranges(
     """Find the ranges that have fewer than `min_replicas` replicas in `live`. Return all replicas of
     those ranges, and the share of the ring that the ranges cover.
     """
-    affected = [s for s in replica_sets(layout) if len(s.nodes.intersection(live)) < min_replicas]
-    nodes = frozenset(name for entry in affected for name in entry.nodes)
-    return ReplicaSet(nodes, sum(entry.share for entry in affected))
+    _, share, nodes = ranges_below(layout, frozenset(layout.members).difference(live), min_replicas)
+    return ReplicaSet(nodes, share)

@@ -8,9 +8,11 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from datetime import datetime
+from functools import lru_cache
+from ipaddress import ip_address
 from typing import Final, NamedTuple, TypeVar
 
-from msgspec import DecodeError, Struct
+from msgspec import DecodeError, Raw, Struct
 from msgspec.json import decode
 
 from cluster.values.members import Address, NodeId
@@ -56,7 +58,7 @@ class LocalRow(Struct, frozen=True):
     rack: str
     partitioner: str
     release_version: str
-    tokens: tuple[str, ...] | None
+    tokens: Raw
 
 
 class PeerRow(Struct, frozen=True):
@@ -64,7 +66,8 @@ class PeerRow(Struct, frozen=True):
     peer_port: int
     data_center: str | None
     rack: str | None
-    tokens: tuple[str, ...] | None
+    tokens: Raw
+    """JSON for `parse_tokens`."""
 
 
 class KeyspaceRow(Struct, frozen=True):
@@ -190,9 +193,24 @@ ALLOWED: Final[dict[type, str]] = {row: _select_statement(row) for row in TABLES
 """The only statements that the adapter can send, by the type of their rows."""
 
 
+def probe_conditions(local: LocalRow) -> dict[type, str]:
+    """Return the conditions that keep the replies of a node small in a cluster of any size."""
+    address = ip_address(local.broadcast_address.partition("%")[0])
+    return {
+        GossipRow: f" WHERE address = '{address}' AND port = {local.broadcast_port}",
+        OutboundRow: " WHERE pending_bytes > 0 ALLOW FILTERING",
+    }
+
+
 def decode_rows(row_type: type[Row], json_rows: Iterable[str]) -> tuple[Row, ...]:
     """Decode the result of a statement. Raises ValueError if a row is invalid."""
     return tuple(decode(text, type=row_type) for text in json_rows)
+
+
+@lru_cache(maxsize=2_048)
+def parse_tokens(text: bytes) -> tuple[int, ...]:
+    """Return a node's sorted Murmur3 tokens. All its peers send the same text for them."""
+    return tuple(sorted(map(int, decode(text, type=list[str]))))
 
 
 def to_epoch_us(moment: datetime) -> int:
@@ -280,6 +298,8 @@ class NodeReport(Struct, frozen=True):
     known yet.
     """
     at: int
+    is_probe: bool
+    """Whether the node was asked only about itself. It then lists no other members or owners."""
 
     @property
     def name(self) -> NodeId:

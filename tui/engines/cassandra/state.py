@@ -60,7 +60,7 @@ class KeyspaceGroup(NamedTuple):
 
 
 class ClusterState:
-    """The state of the cluster at the time of one poll. `reports` must not be empty."""
+    """The state of the cluster at the time of one poll. `reports` must not all be probes."""
 
     def __init__(
         self,
@@ -77,7 +77,9 @@ class ClusterState:
         self.slow = slow
         """The nodes that stopped responding so recently that they might only be paused."""
         self.at = at
-        layouts = Counter((r.topology.owners, r.topology.keyspaces) for r in self.reports.values())
+        self.compared = {name: report for name, report in reports.items() if not report.is_probe}
+        """The reports that list all members."""
+        layouts = Counter((r.topology.owners, r.topology.keyspaces) for r in self.compared.values())
         owners, self.keyspaces = layouts.most_common(1)[0][0]
         self.owners = {node.name: node for node in owners}
         """The nodes that own tokens, according to most nodes."""
@@ -97,7 +99,9 @@ class ClusterState:
         listed = {*listings}
         self.joining = {n for n, row in self.gossip.items() if row.status in JOINING} & listed
         absent = frozenset(n for r in self.reports.values() for n in r.down if n not in reports)
-        forgotten = {name for name in listed - reports.keys() if 2 * listings[name] < len(reports)}
+        forgotten = {
+            name for name in listed - reports.keys() if 2 * listings[name] < len(self.compared)
+        }
         replaced = (absent | forgotten) - self.owners.keys() - self.joining
         self.members = listed - replaced
         """The current members. A replaced node stays in gossip for a while, without its tokens."""
@@ -124,7 +128,7 @@ class ClusterState:
         )
         self.views: dict[frozenset[NodeId], list[NodeId]] = {}
         """The coordinators, by the members that they can't use."""
-        for name, report in reports.items():
+        for name, report in ((name, reports[name]) for name in self.compared):
             cut = {n for link in self.broken_links if name in link for n in link if n != name}
             self.views.setdefault(report.down | self.down | cut, []).append(name)
 
@@ -216,7 +220,7 @@ def _separate_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeId]
     the same cluster.
     """
     clusters: list[set[NodeId]] = []
-    for name in ordered(reports):
+    for name in ordered([name for name, report in reports.items() if not report.is_probe]):
         members = {*reports[name].verdicts}
         joined_up = members.union(*(c for c in clusters if not c.isdisjoint(members)))
         clusters = [*(c for c in clusters if c.isdisjoint(members)), joined_up]

@@ -31,7 +31,11 @@ def unread_members(
     view: ClusterView, membership: Agreement, evidence: Evidence, alarms: Sequence[Finding]
 ) -> list[NodeId]:
     """Return the members that sent no report, although nothing shows that they have failed."""
-    known = {*membership.observers, *(name for alarm in alarms for name in alarm.nodes)}
+    known = {
+        *membership.observers,
+        *evidence.probed,
+        *(name for alarm in alarms for name in alarm.nodes),
+    }
     alive = (name for name in view.nodes if membership.state(name) is MemberState.ALIVE)
     listed = (name for name in evidence.members if name not in view.nodes)
     return [n for n in (*alive, *listed) if n not in known and is_node_monitored(view, n)]
@@ -52,6 +56,7 @@ def unverified_checks(
         for notice in view.troubles
         if notice.code == OUT_OF_REACH and not (notice.nodes and {*notice.nodes} <= {*unread})
         and not explained.intersection(notice.nodes)
+        and not (notice.subcode == "large-cluster" and evidence.probed)
     ]  # fmt: skip
     if (sample := view.sample) is not None and sample.agreeing < sample.nodes:
         reason = f"only {sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"

@@ -208,8 +208,7 @@ def _availability(
     layout: RingLayout, up: frozenset[NodeId], side: tuple[NodeId, ...]
 ) -> RingAvailability:
     indexes = {index for index, name in enumerate(layout.members) if name in up}
-    counts = {owners: len(indexes.intersection(owners)) for owners in set(layout.owners)}
-    live, lengths = tuple(counts[owners] for owners in layout.owners), range_lengths(layout)
+    live, lengths = tuple(map(len, map(indexes.intersection, layout.owners))), range_lengths(layout)
     levels = [range_severity(layout, index, count) for index, count in enumerate(live)]
 
     def extent(values: Sequence[int], wanted: int) -> RangeCoverage:

@@ -72,7 +72,9 @@ def margin(evidence: Evidence) -> Margin:
         usable, ring = {*each.nodes}, each.ring
         groups = [usable]
         if ring is not None:
-            groups = [usable.intersection(ring.members[i] for i in o) for o in set(ring.owners)]
+            indexes = {index for index, name in enumerate(ring.members) if name in usable}
+            tight = (o for o in map(indexes.intersection, ring.owners) if len(o) == each.needed)
+            groups = [{ring.members[index] for index in owners} for owners in tight]
         for group in groups:
             if group and len(group) == each.needed:
                 critical |= group

@@ -49,11 +49,11 @@ def _string(text: str) -> bytes:
     return len(text.encode()).to_bytes(2) + text.encode()
 
 
-def _frame(stream: int, opcode: int, body: bytes) -> bytes:
+def frame(stream: int, opcode: int, body: bytes) -> bytes:
     return HEADER.pack(0x84, 0, stream, opcode, len(body)) + body
 
 
-def _rows(texts: list[bytes]) -> bytes:
+def result_body(texts: list[bytes]) -> bytes:
     """Encode a result that has one text column."""
     column = _string("keyspace") + _string("table") + _string("[json]") + (0x0D).to_bytes(2)
     values = b"".join(len(text).to_bytes(4) + text for text in texts)
@@ -118,9 +118,7 @@ class Recorded:
         address = b"\4" + inet_aton("127.0.0.1") + self.port(member).to_bytes(4)
         for writer, node in self._clients.items():
             if not nodes or node in nodes:
-                writer.write(
-                    _frame(-1, EVENT, _string("STATUS_CHANGE") + _string(change) + address)
-                )
+                writer.write(frame(-1, EVENT, _string("STATUS_CHANGE") + _string(change) + address))
 
     async def _serve(
         self, node: str, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -132,7 +130,7 @@ class Recorded:
                 body = await reader.readexactly(length)
                 self.requests.append((opcode, body))
                 if not any(table.encode() in body for table in self.unanswered):
-                    writer.write(_frame(stream, *self._respond(node, opcode, body)))
+                    writer.write(frame(stream, *self._respond(node, opcode, body)))
         del self._clients[writer]
         writer.transport.abort()
 
@@ -157,7 +155,7 @@ class Recorded:
         rows = self.nodes[node][table]
         if table == GOSSIP:
             rows = [self._gossip_row(node, row) for row in rows]
-        return RESULT, _rows([json.dumps(row).encode() for row in rows])
+        return RESULT, result_body([json.dumps(row).encode() for row in rows])
 
     def _gossip_row(self, node: str, row: dict[str, Any]) -> dict[str, Any]:
         member = row["address"]

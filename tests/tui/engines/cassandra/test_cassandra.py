@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import ssl
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -11,13 +12,17 @@ import pytest
 
 pytest.importorskip("cassandra")
 
-from cluster.values.members import MemberState, NodeId
+from cluster.values.members import Address, MemberState, NodeId
 from tests.api.certificates import certificate
 from tests.tui.engines.cassandra import scenarios
+from tests.tui.engines.cassandra.large import LargeCluster
 from tests.tui.engines.cassandra.recorded import AUTH_RESPONSE, QUERY, REGISTER, STARTUP, Recorded
 from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
-from tests.tui.engines.scenario import Observation
-from tui.engines.cassandra.adapter import HINT_DELAY_US
+from tests.tui.engines.redis.servers import free_port
+from tests.tui.engines.scenario import Observation, reschedule
+from tui.cli.text.status_report import status
+from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter
+from tui.engines.cassandra.connection import Access
 from tui.engines.cassandra.replies import ALLOWED, parse_names
 from tui.sources.polled import read_cluster
 from tui.status.health.incidents import found_silent
@@ -87,7 +92,7 @@ async def test_replacement_ends_with_a_repair_of_the_new_node() -> None:
     ]
     assert len({f.short_step for f in streaming.view.troubles if f.alarm}) == 1
     assert joined.status.fine
-    assert "repair --full" in joined.home(120)[1]
+    assert "repair --full" in "".join(joined.home(120))
     assert accusers(joined, N4, MemberState.LEFT) == [N1, N2, N3, N5]
     joined.expect("recovery-progress/repair-due", N5, N4)
     assert [(s.state, N5 in s.detail) for s in joined.poll.recovery] == [("manual", True)]
@@ -390,6 +395,45 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
     # Each node gets one statement first, four per poll, and four more after 0, 3 and 33 seconds.
     assert len(queries) == 4 * (1 + 4 * 35 + 4 * 3)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
+@pytest.mark.parametrize("closed", [(), pytest.param(("127.0.9.33",), marks=pytest.mark.slow)])
+async def test_large_cluster_is_verified_with_few_member_lists(
+    closed: tuple[str, ...], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reschedule(monkeypatch, CassandraAdapter, overdue_s=60, timeout_s=60, first_timeout_s=60)
+    large = LargeCluster(40, 4)
+    await large.start(*closed)
+    try:
+        result = await read_cluster(large.address)
+    finally:
+        large.close()
+    assert {host for host, _ in large.queries} == {*large.hosts} - {*closed}
+    assert len({host for host, text in large.queries if "peers_v2" in text}) == 16
+    assert status(result.view, result.at).verified
+    assert [f.nodes for f in result.view.troubles if f.alarm] == [closed] * len(closed)
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
+async def test_peers_are_read_at_a_separate_tls_port(tmp_path: Path) -> None:
+    cluster = LargeCluster(3, 4)
+    files = certificate(tmp_path)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(*files)
+    cluster.announced_port = free_port()
+    await cluster.start(tls=context)
+    try:
+        trust = ssl.create_default_context(cafile=files[0])
+        trust.check_hostname = False
+        adapter = CassandraAdapter(
+            [Address(f"{cluster.hosts[0]}:{cluster.port}")], Access(tls=trust)
+        )
+        poll = await adapter.look(0)
+        await adapter.close()
+    finally:
+        cluster.close()
+    assert sorted(poll.rows) == cluster.hosts
 
 
 async def test_tls_verifies_the_certificate(cluster: Recorded, tmp_path: Path) -> None:

@@ -58,12 +58,19 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
     pytest.importorskip("cassandra")
     metadata, random = import_module("cassandra.metadata"), Random(seed)
     owners = tuple(
-        owner(f"n{i}", random.choice("ab"), random.choice("xyz"), random.getrandbits(62))
+        owner(
+            f"n{i}",
+            random.choice("ab"),
+            random.choice("xyz"),
+            *random.sample(range(2**62), 1 + seed % 4),
+        )
         for i in range(random.randint(1, 12))
     )
     hosts = {
-        metadata.Murmur3Token(o.tokens[0]): Host(name=o.name, datacenter=o.dc, rack=o.rack)
+        metadata.Murmur3Token(token): host
         for o in owners
+        for host in [Host(name=o.name, datacenter=o.dc, rack=o.rack)]
+        for token in o.tokens
     }
     for kind, options in (
         ("SimpleStrategy", {"replication_factor": str(random.randint(1, 4))}),
