@@ -126,6 +126,8 @@ class Drill(System):
         return True
 
     def repair(self, faults: Sequence[Fault]) -> None:
+        for node in {f.nodes[0] for f in faults if f.kind == "full-disk"} & {*self.rig.running()}:
+            self._rewrite_log(node)
         super().repair(faults)
         emptied = [fault.nodes[0] for fault in faults if fault.kind == "empty-disk"]
         if not emptied:
@@ -147,6 +149,12 @@ class Drill(System):
                     self._say(node, "CLUSTER", "FORGET", identity)
         for node in emptied:
             self._add_replica(node, members[0])
+
+    def _rewrite_log(self, node: int) -> None:
+        """Replace an append-only file, which Redis 7.0 can't always load after a partial write."""
+        until(lambda: self._say(node, "BGREWRITEAOF"), f"n{node} to start a rewrite", 30)
+        done = {"aof_rewrite_in_progress": "0", "aof_rewrite_scheduled": "0"}
+        until(lambda: done.items() <= self._info(node).items(), f"n{node}'s rewrite", 30)
 
     def _add_replica(self, node: int, member: int) -> None:
         """Make an empty node the replica of a master that has none."""
