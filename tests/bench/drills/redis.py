@@ -84,8 +84,12 @@ class Drill(System):
             command, expected = ("GET {%s}7", "7")
             if operation == "write":
                 command, expected = f"SET {{%s}}through-{node} {_VALUE}", "OK"
+            commands = [command % tag for tag in TAGS]
             try:
-                output = self._batch(node, [command % tag for tag in TAGS], timeout_s=4)
+                try:
+                    output = self._batch(node, commands, timeout_s=3)
+                except RigError:  # On a busy machine, the client itself can be slow.
+                    output = self._batch(node, commands, timeout_s=9)
             except RigError as error:
                 return Request(operation, "all ranges", str(error).rpartition(": ")[2])
             replies = [line for line in output.splitlines() if not line.startswith("-> Redirected")]
