@@ -1,6 +1,6 @@
 """Checks that each fault gives the same reason codes directly and through SSH.
 
-Each system is healthy, and then has one node killed, paused and split from the others. The healthy
+Each system is healthy, and then has one node paused, split from the others and killed. The healthy
 cluster is also read over a link with a round-trip time of 80 ms. Through one forwarded port,
 `status` must suggest a route. Exits with 1 after a difference.
 """
@@ -25,7 +25,7 @@ from tests.bench.routes.slow_link import SLOW_ROUTE, start_slow_link
 from tests.bench.routes.systems import SYSTEMS, Erlang, system_named
 from tests.bench.routes.watching import watching
 
-STATES: Final = ("healthy", "slow-link", "one-port", "kill", "pause", "split")
+STATES: Final = ("healthy", "slow-link", "one-port", "pause", "split", "kill")
 ATTEMPTS: Final = 6
 
 
