@@ -188,6 +188,7 @@ class Tunnel:
         for task in attempts:
             task.cancel()
         self._interrupt()
+        self.doubts.clear()
         self.failure = None
 
 

@@ -8,6 +8,7 @@ the route is down, it repeats the last good poll with a finding that marks the p
 from __future__ import annotations
 
 import asyncio
+from collections import deque
 from collections.abc import Callable, Collection
 from math import inf
 from time import monotonic
@@ -19,7 +20,7 @@ from cluster.runtime import clock
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Claim, MemberState, NodeId
 from tui.engines.errors import PollError
-from tui.engines.poll import EVERY_S, Poll
+from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState
 from tui.engines.registry import ENGINES
 from tui.routes.findings import (
     doubt_findings,
@@ -38,6 +39,7 @@ SILENCE_S: Final = 1.25
 """Seconds without a reply from any node after which the route is checked."""
 HOLD_MAX_S: Final = 20.0
 """Maximum seconds for which a poll is repeated because the route is interrupting connections."""
+NAMES_MAX: Final = 1_000
 POD_GONE_S: Final = 10.0
 """Seconds for which a deleted pod is still expected, because a StatefulSet creates it again."""
 
@@ -53,6 +55,8 @@ class RoutedAdapter:
         """The pods that the adapter expects, each with the time when it was last listed."""
         self._adapter = None if isinstance(tunnel, KubernetesTunnel) else open_adapter(address)
         self.every_s = self._adapter.every_s if self._adapter else EVERY_S
+        self._named_after_pods: deque[NodeId] = deque(maxlen=NAMES_MAX)
+        """The nodes that were read and have a name of the form NAME@HOST."""
         self._last: Poll | None = None
         self._confirmed_at = -inf
         """The time when a reply or a check last showed that the route works."""
@@ -87,11 +91,29 @@ class RoutedAdapter:
                 self._confirmed_at = monotonic()
             if tunnel.failure is None:
                 doubts = doubt_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
-                self._last = replace(poll, rows=earlier, findings=(*poll.findings, *doubts))
+                rows = self._mark_replaced_nodes_left(earlier, poll.silent)
+                self._last = replace(poll, rows=rows, findings=(*poll.findings, *doubts))
                 return self._last
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
         return replace(last, rows={}, findings=findings, unsettled=False, pending=())
+
+    def _mark_replaced_nodes_left(
+        self, rows: dict[NodeId, PolledNode], silent: Collection[NodeId]
+    ) -> dict[NodeId, PolledNode]:
+        """Mark a node as having left if it is named after a pod that is gone, and the adapter no
+        longer expects it. The pod's successor has another name, so the node never returns.
+        """
+        tunnel = self._tunnel
+        if not isinstance(tunnel, KubernetesTunnel):
+            return rows
+        self._named_after_pods += [n for n in rows if "@" in n and n not in self._named_after_pods]
+        left = {
+            name: PolledState(MemberState.LEFT)
+            for name in self._named_after_pods
+            if name not in rows and name not in silent and not tunnel.pod_at(name.partition("@")[2])
+        }
+        return {name: replace(row, opinions=row.opinions | left) for name, row in rows.items()}
 
     async def _current_adapter(self) -> EngineAdapter:
         """Return the system's adapter. With Kubernetes, replace it if the set of pods has changed."""
