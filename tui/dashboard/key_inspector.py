@@ -57,6 +57,8 @@ class KeyInspector:
         self.seen = Inspection()
         self._changed = on_change
         self._read_replicas = read_replicas
+        self.refusal = ""
+        """The reason why this process must not query the nodes, or an empty string."""
         self._task: asyncio.Task[None] | None = None
         self._view = ClusterView()
         self._quorum_reads = False
@@ -148,6 +150,7 @@ class KeyInspector:
         why_not = unavailable_reason(scene.view, "copies") or query_unavailable_reason(
             scene.live, not scene.frozen, scene.simulated is not None and not self._read_replicas
         )
+        why_not = why_not or self.refusal
         if why_not != self.seen.why_not:
             self.seen = replace(self.seen, why_not=why_not, copies=(), readings=())
         if not tab_open or not self.seen.key or why_not:

@@ -223,6 +223,7 @@ class DashboardSite(Site):
             options.simulated,
             appearance=options.appearance,
             refusal=TOKEN_REQUIRED_NOTICE if options.token else READ_ONLY_NOTICE,
+            routed=options.routed,
         )
 
 

@@ -31,6 +31,7 @@ from tui.status.details.key_detail import (
 from tui.status.state.coverage import common_ring
 from tui.view.key_inspection import Inspection, KeyCopy, KeyReadResult
 from tui.view.model import ClusterView
+from tui.web.options import ROUTED_NOTICE
 
 KEY = "room:7/a1"
 SIZES = [(120, 36), (80, 24)]
@@ -244,6 +245,14 @@ def test_tab_shows_the_followed_key_and_lists_recent_keys_without_a_prompt() -> 
     assert inspector.seen.key == "room:7/a1"
     assert inspector.seen.key in inspector.seen.offered
     assert not inspector.is_prompt_open
+
+
+def test_viewer_without_the_route_queries_no_node() -> None:
+    inspector = KeyInspector(lambda: None)
+    inspector.refusal = ROUTED_NOTICE
+    # Without an event loop, starting a query would raise RuntimeError.
+    inspector.update_polling(Scene(*real_view(), live=True), tab_open=True)
+    assert (inspector.seen.key, inspector.seen.why_not) == ("room:7/a1", ROUTED_NOTICE)
 
 
 def test_list_is_left_of_the_details_on_a_large_screen() -> None:
