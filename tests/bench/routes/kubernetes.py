@@ -77,7 +77,7 @@ class Kubernetes:
         _write_kubeconfig(_FILES / "admin", admin)
         _write_kubeconfig(HOME / ".kube/config", reader)
         laptop.environment["PATH"] = f"{BIN}:{laptop.environment['PATH']}"
-        until(lambda: self.kubectl("get", "--raw=/readyz"), "the API server", 180)
+        until(lambda: self.kubectl("get", "--raw=/readyz"), "the API server", 400)
         status = {
             "addresses": [{"type": "InternalIP", "address": "127.0.0.1"}],
             "daemonEndpoints": {"kubeletEndpoint": {"Port": _KUBELET_PORT}},
