@@ -29,7 +29,7 @@ AlarmCode = Literal[
 NoticeCode = Literal[
     "leader-changed", "not-started", "versions-differ", "slots-moving", "not-connected", "was-connected",
     "out-of-reach", "began-empty", "owns-nothing", "uneven-ownership", "route-needed",
-    "route-uncertain",
+    "route-uncertain", "setup-incomplete",
 ]  # fmt: skip
 """Codes of informational findings that adapters report. Scripts depend on them."""
 StatementCode = Literal[

@@ -56,6 +56,10 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """Subcodes of the alarms that the system resolves automatically."""
     split_subcodes: tuple[str, ...] = ()
     """Subcodes of the alarms that mean a network split, although their code isn't `split`."""
+    polls_cause_traffic: bool = False
+    """Whether polling makes the nodes send to each other. If so, the adapter subtracts the most
+    that it can have caused, and the reported traffic is a lower bound.
+    """
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

@@ -19,6 +19,7 @@ ROUNDS = {
     "rabbitmq": ("memory-alarm",),
     "redis": ("kill", "maxmemory,link"),
     "etcd": ("kill,kill", "split"),
+    "couchdb": ("maintenance,kill", "full-disk"),
 }
 """The faults of each round, by system."""
 

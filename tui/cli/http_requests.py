@@ -305,6 +305,8 @@ def _require_nodes(address: str, result: PollResult) -> None:
     kinds: dict[str, CommandErrorKind] = {"refused": "connection-refused", "timeout": "hangs"}
     kind = kinds.get(result.failure.kind) if result.failure is not None else None
     message = result.error or f"no node responded at {without_secrets(address)}"
+    if result.failure is not None and result.failure.kind == "bad-option":
+        raise CommandError(message, EXIT_USAGE)
     by_address = {
         at: CommandError(error.detail, EXIT_UNREACHABLE, kinds.get(error.kind))
         for at, error in result.by_address

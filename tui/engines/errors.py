@@ -9,7 +9,7 @@ from typing import Final, Literal, NamedTuple
 
 PollErrorKind = Literal[
     "refused", "timeout", "closed", "unreachable", "auth", "tls", "wrong-protocol", "other-cluster",
-    "not-ready", "would-harm", "other",
+    "not-ready", "would-harm", "bad-option", "other",
 ]  # fmt: skip
 """The class of a failure.
 
@@ -23,6 +23,7 @@ PollErrorKind = Literal[
 - other-cluster: the node belongs to a different cluster.
 - not-ready: the node is running but can't respond yet, for example because it is loading data.
 - would-harm: the adapter stays disconnected because its connection could affect the application.
+- bad-option: an option in the address names something that the cluster doesn't have.
 - other: any other failure.
 """
 NO_SERVER_KINDS: Final[tuple[PollErrorKind, ...]] = (

@@ -10,10 +10,11 @@ import asyncio
 import re
 import ssl
 from base64 import b64encode
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
+from msgspec import Struct
 from msgspec.json import decode
 
 from cluster.values.members import Address
@@ -29,11 +30,27 @@ RESPONSE_BYTES_MAX: Final = 4 * 1_048_576
 CONNECT_TIMEOUT_S: Final = 3.0
 """Seconds after which a host that doesn't accept a connection counts as unreachable."""
 CONNECTIONS_PER_NODE: Final = 4
+REASON_CHARS_MAX: Final = 120
+
+
+class _ErrorBody(Struct):
+    error: str = ""
+    reason: str = ""
 
 
 class HttpResponse(NamedTuple):
     status: int
     body: bytes
+
+    @property
+    def reason(self) -> str:
+        """The start of the server's explanation of an error in parentheses, or an empty string."""
+        try:
+            body = decode(self.body, type=_ErrorBody)
+        except (ValueError, RecursionError):
+            return ""
+        text = " ".join(": ".join(filter(None, (body.error, body.reason))).split())
+        return f" ({text[:REASON_CHARS_MAX]})" if text else ""
 
 
 class ForbiddenRequestError(AssertionError):
@@ -62,6 +79,8 @@ class HttpClient:
         import aiohttp
 
         self.scheme = "http" if tls is None else "https"
+        self.request_counts: Counter[Address] = Counter()
+        """Number of requests that have been sent to each node."""
         self._aiohttp = aiohttp
         self._terms = terms._replace(tls=tls is not None)
         self._allowed = re.compile("|".join(f"(?:{pattern})" for pattern in allowed))
@@ -77,7 +96,7 @@ class HttpClient:
 
     async def get_json(self, address: Address, path: str, kind: type[Decoded]) -> Decoded:
         """Send a GET request, and decode the response. Raises PollError unless the status is 200."""
-        status, body = await self.request(address, path)
+        status, body = response = await self.request(address, path)
         if status == 401:
             form = f"{self._terms.scheme}{'s' if self._terms.tls else ''}://USER@HOST:PORT"
             detail = (
@@ -85,9 +104,11 @@ class HttpClient:
             )
             raise PollError("auth", detail, retry=True)
         if status == 403:
-            raise PollError("auth", f"the user lacks permission for {path} on {address}")
+            reason = response.reason or "; check the user's permissions"
+            raise PollError("auth", f"{address} denied access to {path}{reason}")
         if status >= 500:
-            raise PollError("not-ready", f"{address} returned HTTP {status} for {path}")
+            detail = f"{address} returned HTTP {status} for {path.partition('?')[0]}"
+            raise PollError("not-ready", detail + response.reason)
         detail = f"{address} responded, but not as {self._terms.a_server}"
         if status != 200:
             raise PollError("wrong-protocol", f"{detail} (HTTP {status})")
@@ -102,15 +123,19 @@ class HttpClient:
         path: str,
         body: bytes | None = None,
         headers: Mapping[str, str] | None = None,
+        *,
+        anonymous: bool = False,
     ) -> HttpResponse:
         """Send a GET request, or a POST request if there is a body. `path` must be percent-encoded.
+        An anonymous request contains no password.
 
         Raises PollError if there is no complete response, or if the node rejects the password.
         """
         method = "GET" if body is None else "POST"
         if not self._allowed.fullmatch(f"{method} {path}"):
             raise ForbiddenRequestError(f"{method} {path} is not on the allow-list")
-        if not self._authorization:
+        self.request_counts[address] += 1
+        if anonymous or not self._authorization:
             return await self._send(method, address, path, body, headers or {})
         headers = {**(headers or {}), "Authorization": self._authorization}
         # Until a node has accepted the password, only one request at a time may try it.

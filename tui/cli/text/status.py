@@ -31,7 +31,7 @@ from tui.view.model import ClusterView
 NUMBERS = re.compile(r"\d+(\.\d+)?")
 
 
-_ALWAYS_LISTED: Final = ("owns-nothing", "uneven-ownership")
+_ALWAYS_LISTED: Final = ("owns-nothing", "uneven-ownership", "setup-incomplete")
 """Codes of the notices that `status` prints even if they have no next step."""
 DETAILS_MAX: Final = 3
 """Maximum number of tags, and of system-specific metrics, to show for a node of an external system.

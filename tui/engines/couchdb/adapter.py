@@ -18,9 +18,10 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.runtime import clock
+from cluster.values.evidence import Evidence
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId, natural_order
-from cluster.values.observed import PeerTraffic, SkippedCheck, SystemTraits
+from cluster.values.observed import SkippedCheck, SystemTraits
 from cluster.values.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, parse_connect_options
 from tui.engines.base import PollingAdapter
@@ -36,6 +37,7 @@ from tui.engines.couchdb.client import (
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
+from tui.engines.couchdb.evidence import find_unverified, gather_evidence
 from tui.engines.couchdb.health import RISKS, check_cluster
 from tui.engines.couchdb.phrases import first_databases
 from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
@@ -66,6 +68,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
             internal_prefixes=("_",), empty_subcodes=("no-databases",),
             recovering_subcodes=("catching-up",), split_subcodes=("not-connected",),
+            polls_cause_traffic=True,
         ),
     )  # fmt: skip
     schedule = Schedule(
@@ -134,11 +137,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             resident_bytes=reply.stats.memory_bytes,
             extras=tuple(_node_detail_rows(reply)),
             rings=reply.maps.rings(current, self._database) if reply.maps.complete else {},
-            traffic={
-                peer: PeerTraffic(counters.send_cnt, counters.send_oct, counters.send_pend)
-                for peer, counters in reply.stats.distribution.items()
-                if peer in members and counters.send_cnt
-            },
+            traffic={peer: sent for peer, sent in reply.traffic.items() if peer in members},
             traffic_at=reply.stats_at,
         )
 
@@ -149,7 +148,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
     ) -> Iterator[CandidateFinding]:
         if self._state is None:
             return
-        yield from check_cluster(self._state, self._differing, self._catch_ups)
+        yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
         yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
         if not self.copies.passes and (total := self.copies.total):
@@ -157,6 +156,13 @@ class CouchAdapter(PollingAdapter[NodeReply]):
             yield CandidateFinding(
                 Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
             )
+
+    def evidence(
+        self, replies: Mapping[NodeId, NodeReply], errors: Mapping[NodeId, PollError]
+    ) -> Evidence | None:
+        del replies, errors
+        state = self._state
+        return gather_evidence(state, self._catch_ups, self.copies.faults) if state else None
 
     async def report(self, responded: Sequence[Endpoint[NodeReply]], every_us: int) -> Poll:
         state = self._state = self._build_cluster_state()
@@ -179,15 +185,18 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         poll = await super().report([e for e in responded if e in self.poller.endpoints], every_us)
         measuring = is_starting or is_loading or self.copies.is_first_result_pending
         former = (n for n in self._seen if n not in state.members and n not in state.outsiders)
-        step = choose_step(state, self._catch_ups)
+        step = choose_step(state, self._catch_ups, self.copies.faults)
+        stages = self._recovery.stages(state, self._catch_ups)
+        has_alarm = any(finding.alarm for finding in poll.findings)
         return replace(
             poll,
             silent={name: f"{name} was removed from the cluster" for name in former} | poll.silent,
             findings=_mark_risks(with_one_step(_without_repeats(poll.findings), step)),
             unsettled=poll.unsettled or measuring,
             measuring=measuring,
-            recovery=tuple(self._recovery.stages(state, self._catch_ups)),
-            skipped_checks=tuple(self._skipped_checks(state, poll.at)),
+            # A node that is only briefly unresponsive needs no operator.
+            recovery=tuple(stage for stage in stages if has_alarm or stage.state != "manual"),
+            skipped_checks=(*self._skipped_checks(state, poll.at), *find_unverified(state)),
         )
 
     @property
@@ -203,7 +212,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         names = first_databases(state.maps.by_database)
         listed = ", ".join(names[:DATABASES_LISTED]) + ", ..." * (len(names) > DATABASES_LISTED)
         choices = f"Choose from: {listed}" if names else "The cluster has no databases"
-        return PollError("other", f"no database is named {self._database}. {choices}")
+        return PollError("bad-option", f"no database is named {self._database}. {choices}")
 
     def _build_cluster_state(self) -> ClusterState | None:
         """Combine the latest replies, and stop polling discovered nodes that were removed."""

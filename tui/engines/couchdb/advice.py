@@ -10,7 +10,7 @@ counter, so its text changes only when the operator has something new to do.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -20,14 +20,16 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.couchdb.availability import Level, find_shortage
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.phrases import name_or_count, ordered
+from tui.engines.couchdb.copies import Readings, Shard
+from tui.engines.couchdb.phrases import describe_databases, name_or_count, ordered
 from tui.engines.couchdb.recovery import CatchUp
 from tui.view.format import joined
 
 _SETTING: Final = "couchdb/maintenance_mode"
 _REPLACE: Final = '"Replace a node" in `help couchdb`'
 _RECOVER: Final = '"Recover hidden documents" in `help couchdb`'
-_SHORTAGES: Final = ("no-live-copy", "below-quorum", "copies-down")
+_JOIN: Final = '"Add a node that has its own databases" in `help couchdb`'
+_SHORTAGES: Final = ("no-live-copy", "below-quorum", "copies-down", "idle-member-down")
 
 
 class Step(NamedTuple):
@@ -41,16 +43,21 @@ class Step(NamedTuple):
     """A form of `text` that is longer than `short`, or an empty string."""
 
 
-def choose_step(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def choose_step(
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
+) -> Step | None:
     """Return the next action, or None if no node or copy needs one."""
     return (
         _step_to_stop_divergence(state)
         or _restore_nodes(state, catch_ups)
         or _step_to_reconnect(state)
+        or _step_to_repair_disks(faults)
         or _step_to_fix_shard_map(state)
         or _step_to_recover_documents(state)
+        or _step_to_prevent_join(state)
         or _move_shards(state, catch_ups)
         or _finish_catch_up(state, catch_ups)
+        or _step_to_join(state)
     )
 
 
@@ -88,7 +95,10 @@ def _step_to_stop_divergence(state: ClusterState) -> Step | None:
         return None
     name = state.databases_created_twice[0]
     short = f"stop writing to {name} on {name_or_count(state.nodes_with_other_map(name))}"
-    text = f"stop writing to {name} on {joined(state.nodes_with_other_map(name))}, then reconnect the nodes"
+    text = (
+        f"stop writing to {name} on {joined(state.nodes_with_other_map(name))}, and replicate it "
+        "in both directions before the nodes reconnect, because that hides one side's documents"
+    )
     return Step(text, short, ("created-twice",))
 
 
@@ -96,26 +106,86 @@ def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | 
     if hung := ordered(state.hung & state.members):
         short = f"resume or restart {name_or_count(hung)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
-        return Step(f"resume or restart {joined(hung)}", short, subcodes)
+        checks = "check the process state (ps), the host's load and the network"
+        text = f"{checks}, and resume or restart {joined(hung)} if the process hangs"
+        return Step(text, short, subcodes)
     if not (down := state.down):
         return None
+    # The losing revision of a shard map can name a node that the winning revision doesn't.
+    is_certain = state.maps.complete and not state.shard_map_conflicts
+    if is_certain and {*down} <= {*state.idle_members}:
+        text = f"start {joined(down)}, or delete a name that is no longer in use from _nodes"
+        return Step(text, f"start {name_or_count(down)}, or delete it from _nodes", _SHORTAGES)
+    if is_certain and (renamed := _find_renamed_node(state)):
+        old, new = renamed
+        text = f"start {old}; if {new} is the same node under a new name, restore -name in its vm.args"
+        return Step(text, f"start {old}", _SHORTAGES)
     start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
     short = start if len(down) == 1 else short
+    if not state.stopped.issuperset(down):
+        text = f"check whether {joined(down)} can be reached from the other nodes' hosts"
+        short = f"check {name_or_count(down)}"
+        return Step(f"{text}; start a stopped node with its own data directory", short, _SHORTAGES)
     if _holds_last_complete_copy(state, down, catch_ups):
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
         return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
-    if len(down) > 1 or state.shard_map_conflicts or not state.maps.complete:
+    if len(down) > 1 or not is_certain:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
 
+def _find_renamed_node(state: ClusterState) -> tuple[NodeId, NodeId] | None:
+    """Return an absent owner and a running node that owns nothing, if they could be the same node."""
+    idle = [name for name in state.idle_members if name in state.replies]
+    if len(state.down) == len(idle) == 1 and state.maps.copy_counts.keys() == {*state.down}:
+        return state.down[0], idle[0]
+    return None
+
+
 def _step_to_reconnect(state: ClusterState) -> Step | None:
-    if not any(map(state.disconnected_peers, state.replies)):
+    if not state.is_split:
         return None
-    short = "restore the network between the nodes"
-    text = f"{short}, and create no database until they reconnect"
-    return Step(text, short, (*_SHORTAGES[:2], "not-connected"))
+    text = (
+        "create no database until the nodes reconnect, which they try every 37 seconds; check that "
+        "they reach each other's port 4369 and distribution port, and have the same cookie in vm.args"
+    )
+    return Step(text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected"))
+
+
+def _step_to_repair_disks(faults: Mapping[Shard, Readings]) -> Step | None:
+    if not (nodes := ordered(node for copies in faults.values() for node in copies)):
+        return None
+    text = f"check the free disk space and the log of {joined(nodes)}, and keep the shard files"
+    if not any(copy.error for copies in faults.values() for copy in copies.values()):
+        database = quote(min(faults).database, safe="")
+        text += f"; if there is space again, run POST /{database}/_compact"
+    short = f"check the disk of {name_or_count(nodes)}"
+    return Step(text, short, ("write-failed", "copy-unreadable"), short)
+
+
+def _step_to_prevent_join(state: ClusterState) -> Step | None:
+    for name in state.outsiders:
+        if databases := state.databases_hidden_by(name):
+            text = f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
+            return Step(f"{text}; follow {_JOIN}", f"don't add {name}", ("same-name",))
+    return None
+
+
+def _step_to_join(state: ClusterState) -> Step | None:
+    if not state.outsiders:
+        return None
+    text = "remove the node from the address"
+    replies = state.outsiders.values()
+    if any(reply.membership.cluster_nodes - state.members - {reply.name} for reply in replies):
+        reason = "it belongs to another cluster, and adding it would merge the two"
+    elif not all(reply.maps.complete for reply in (*replies, *state.replies.values())):
+        reason = "adding it could hide documents, and its databases haven't been compared yet"
+    elif len(replies) > 1:
+        reason = "check one node at a time before you add it, because their databases can conflict"
+    else:
+        return Step(f"add the node to _nodes, or {text}", "add the node to _nodes", ("not-a-member",))
+    return Step(f"{text}; {reason}", text, ("not-a-member",))
 
 
 def _step_to_fix_shard_map(state: ClusterState) -> Step | None:
@@ -160,16 +230,26 @@ def _finish_catch_up(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step 
         text = f"set {_SETTING} to false on {joined(ready)}"
         short = f"end maintenance mode on {name_or_count(ready)}"
         return Step(text, short, subcodes)
+    for each in catch_ups:
+        if each.in_maintenance and each.unevenly_split and not each.remaining:
+            short = f"split the remaining copies of {each.unevenly_split[0]}"
+            text = f"keep maintenance mode on, and {short}, so that masterless can compare them"
+            return Step(text, short, subcodes)
     pending = [c for c in catch_ups if not c.is_done and (c.may_lack_documents or not c.blockers)]
+    pending = [c for c in pending if c.remaining or c.blockers]
     if unread := ordered(n for c in pending for n in c.blockers if n not in state.replies):
         text = f"let masterless read {joined(unread)}, so that it can compare the copies"
         return Step(text, f"let masterless read {name_or_count(unread)}", subcodes)
-    if stalled := next((c for c in pending if c.is_stalled), None):
-        short = f"run POST /{quote(stalled.databases[0], safe='')}/_sync_shards"
-        return Step(f"{short}, because the copies make no progress", short, subcodes)
+    remedy = ""
+    if behind := max((c for c in pending if c.is_behind), key=lambda c: c.is_stalled, default=None):
+        short = f"run POST /{quote(behind.databases[0], safe='')}/_sync_shards"
+        remedy = f"check the free disk space and the log of {behind.node}, and {short}"
+        if behind.is_stalled:
+            return Step(f"{remedy}, because the copies make no progress", short, subcodes)
     if not (nodes := ordered(c.node for c in pending)):
         return None
     text = f"wait for the copies on {joined(nodes)} to catch up"
     if any(c.in_maintenance for c in pending):
         text = f"keep maintenance mode on, and {text}"
-    return Step(text, f"wait for {name_or_count(nodes)} to catch up", subcodes)
+    full = f"{text}; if they make no progress, {remedy}" if remedy else text
+    return Step(full, f"wait for {name_or_count(nodes)} to catch up", subcodes, text)

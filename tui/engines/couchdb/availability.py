@@ -35,7 +35,8 @@ _CODES: Final[dict[Level, tuple[AlarmCode, str]]] = {
 }
 _PREDICATES: Final[dict[Absence, tuple[str, str]]] = {
     "down": ("is down", "are down"),
-    "hung": ("is paused or hung", "are paused or hung"),
+    "unreachable": ("is down or cut off", "are down or cut off"),
+    "hung": ("doesn't respond", "don't respond"),
     "removed": ("was removed from _nodes", "were removed from _nodes"),
     "maintenance": ("is in maintenance mode", "are in maintenance mode"),
 }
@@ -123,7 +124,7 @@ def _find_sides_with_shortage(state: ClusterState) -> list[_Side]:
         for level in Level:
             # While a quorum remains, the other kinds of absence have findings of their own.
             absent: dict[NodeId, Absence] = {
-                n: why for n, why in view if level < Level.COPY_MISSING or why == "down"
+                n: why for n, why in view if level < Level.COPY_MISSING or n in state.down
             }
             if shortage := find_shortage(maps, frozenset(absent), level):
                 sides.append(_Side(ordered(r.name for r in observers), absent, shortage))

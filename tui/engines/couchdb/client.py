@@ -3,11 +3,17 @@
 CouchDB reveals its members and shard maps only to a server admin, who may also change anything. The
 HTTP client therefore rejects every request that isn't in `ALLOWED`. All of them are answered by the
 node itself, so they work without a quorum, and none of them returns the body of a user's document.
+
+The login is an exception. For each request, the node looks for the admin in the clustered `_users`
+database. Polling therefore causes traffic between nodes, and hangs if other nodes hang.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
+from collections import Counter
+from collections.abc import Awaitable
 from typing import Final
 from urllib.parse import quote
 
@@ -15,14 +21,18 @@ from msgspec.json import decode
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
+from cluster.values.observed import PeerTraffic, SkippedCheck
 from tui.engines.couchdb.copies import ReplicaState, Shard
 from tui.engines.couchdb.replies import (
     Changes,
     Checkpoints,
     FileInfo,
+    LoginSettings,
     Membership,
     NodeName,
     NodeReply,
+    SplitJob,
+    SplitJobs,
     SystemStats,
     UpStatus,
     Welcome,
@@ -35,6 +45,11 @@ from tui.engines.poller import Endpoint
 TERMS: Final = SystemWording("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"
 _SHARD: Final = rf"{LOCAL}/shards%2F{RANGE}%2F[\w.~%-]+"
+_SPLIT_JOBS: Final = (
+    f"{LOCAL}/_dbs/_local_docs?include_docs=true"
+    "&startkey=%22_local%2Freshard-job-%22&endkey=%22_local%2Freshard-job.%22"
+)
+"""The node's own shard splits. `/_reshard/jobs` would wait for every other node."""
 ALLOWED: Final = (
     "GET /",
     "GET /_up",
@@ -43,6 +58,8 @@ ALLOWED: Final = (
     f"GET {LOCAL}/_system",
     f"GET {LOCAL}/_dbs",
     rf"GET {LOCAL}/_dbs/_changes\?include_docs=true&conflicts=true&limit=\d+&since=\d+",
+    f"GET {re.escape(_SPLIT_JOBS)}",
+    f"GET {LOCAL}/_config/(admins|chttpd_auth|couch_httpd_auth)",
     f"GET {_SHARD}",
     rf"GET {_SHARD}/_changes\?descending=true&limit=1",
     rf"GET {_SHARD}/_local_docs\?include_docs=true&limit=64"
@@ -60,7 +77,9 @@ PAGES_PER_POLL: Final = 40
 """Maximum number of requests for shard maps in one poll. Later polls read the remaining maps."""
 RESPONSE_BYTES_MAX: Final = 64 * 1_048_576
 """Limit on the size of a response. It fits a page of maps with 256 ranges each."""
-REQUEST_TIMEOUT_S: Final = 2.0
+REQUEST_TIMEOUT_S: Final = 3.0
+PROBE_TIMEOUT_S: Final = 1.0
+"""Timeout of the anonymous request that follows a request that timed out, in seconds."""
 PAGE_TIMEOUT_S: Final = 5.0
 """Timeout of a request for a page of shard maps, in seconds. A node that exceeds it is only busy,
 so the poll continues with the maps that it has.
@@ -74,6 +93,21 @@ STATS_INTERVAL_US: Final = 900_000
 """Minimum time between two requests for a node's statistics."""
 START_TOLERANCE_US: Final = 5_000_000
 """Amount by which the start time that follows from the uptime can vary without a restart."""
+SETTINGS_INTERVAL_US: Final = 30_000_000
+PACKETS_PER_LOGIN: Final = 5
+"""Most packets that one request to each end of a link causes in one direction: four for the lookup
+in `_users` and its cleanup, and one for the answer to the other node's lookup.
+"""
+BYTES_PER_LOGIN: Final = 1_000
+"""A limit on the size of those packets, which is about 500 bytes with short node names."""
+
+
+class LoginTimeoutError(PollError):
+    """The error of a node that answers anonymous requests, but no request with a login."""
+
+    def __init__(self, address: Address) -> None:
+        advice = "a login waits for the nodes that store _users, so check the other nodes first"
+        super().__init__("not-ready", f"{address} is running, but logins hang; {advice}")
 
 
 class CouchNode:
@@ -92,31 +126,82 @@ class CouchNode:
         """The maps including changes that `_maps` lacks. They survive an interrupted poll."""
         self._maps_uuid, self._maps_seq = "", 0
         self._page_size = MAPS_PER_PAGE
+        self._traffic: dict[NodeId, PeerTraffic] = {}
+        self._request_counts: Counter[Address] = Counter()
+        """The client's request counts when `_stats` was read."""
+        self._splits: tuple[SplitJob, ...] = ()
+        self._logins: LoginSettings | None = None
+        self._logins_at = 0
+        self._skipped: dict[str, SkippedCheck] = {}
 
     async def fetch(self) -> NodeReply:
         name, version = self._identity = self._identity or await self._read_identity()
         self._endpoint.connected = True
         # The maps can take long to read, so the state that changes quickly is read after them.
         await self._update_shard_maps()
-        await self._update_stats()
+        if clock.now() - self._logins_at >= SETTINGS_INTERVAL_US:
+            await self._try("the session settings", name, self._update_logins())
+            self._logins_at = clock.now()
+        if clock.now() - self._stats_at >= STATS_INTERVAL_US:
+            await self._try("the shard splits", name, self._update_splits())
+            await self._update_stats()
         status = await self._read_up_status()
         membership = await self._get_json("/_membership", Membership)
         return NodeReply(
             name, self._address, version, membership, status, self._maps,
             self._stats, self._stats_at, self._started_at,
+            self._traffic, self._splits, self._logins, tuple(self._skipped.values()),
         )  # fmt: skip
 
     async def close(self) -> None:
-        self._identity, self._stats_at = None, 0
+        self._identity, self._stats_at, self._logins_at = None, 0, 0
 
     async def _get_json(self, path: str, kind: type[Decoded]) -> Decoded:
-        result = await self._http.get_json(self._address, path, kind)
-        self._endpoint.extend_timeout(REQUEST_TIMEOUT_S)
-        return result
+        return await self._in_time(self._http.get_json(self._address, path, kind))
+
+    async def _in_time(self, request: Awaitable[Decoded]) -> Decoded:
+        """Wait for a request. Raises LoginTimeoutError if only the login hangs, and TimeoutError if
+        the whole node does.
+        """
+        self._endpoint.extend_timeout(2 * (REQUEST_TIMEOUT_S + PROBE_TIMEOUT_S))
+        try:
+            return await asyncio.wait_for(request, REQUEST_TIMEOUT_S)
+        except TimeoutError:
+            probe = self._http.request(self._address, "/_up", anonymous=True)
+            await asyncio.wait_for(probe, PROBE_TIMEOUT_S)
+            raise LoginTimeoutError(self._address) from None
+
+    async def _try(self, subject: str, name: NodeId, update: Awaitable[None]) -> None:
+        """Run an update without which the node can still be judged, and record its failure."""
+        try:
+            await update
+            self._skipped.pop(subject, None)
+        except PollError as error:
+            if isinstance(error, LoginTimeoutError):
+                raise
+            self._skipped[subject] = SkippedCheck(subject, error.detail, (name,))
+
+    async def _update_logins(self) -> None:
+        admins, current, legacy = [
+            await self._get_json(f"{LOCAL}/_config/{section}", dict[str, str])
+            for section in ("admins", "chttpd_auth", "couch_httpd_auth")
+        ]
+        settings = legacy | current
+        self._logins = LoginSettings(
+            settings.get("authentication_db", "_users"),
+            hash(frozenset(admins.items())),
+            hash(settings.get("secret", self._address)),  # A node without one generates its own.
+        )
+
+    async def _update_splits(self) -> None:
+        self._splits = tuple(row.doc for row in (await self._get_json(_SPLIT_JOBS, SplitJobs)).rows)
 
     async def _read_identity(self) -> tuple[NodeId, str]:
         # CouchDB verifies a password on every path, and any user may request this one.
         welcome = await self._get_json("/", Welcome)
+        if re.match(r"[012]\.", welcome.version):
+            detail = f"{self._address} runs CouchDB {welcome.version}; 3.0 or later is required"
+            raise PollError("other", detail)
         try:
             return (await self._get_json(LOCAL, NodeName)).name, welcome.version
         except PollError as error:
@@ -126,16 +211,15 @@ class CouchNode:
             raise
 
     async def _read_up_status(self) -> str:
-        status, body = await self._http.request(self._address, "/_up")
+        status, body = response = await self._in_time(self._http.request(self._address, "/_up"))
         try:
             return decode(body, type=UpStatus).status
         except ValueError:
             kind = "auth" if status == 403 else "not-ready"
-            raise PollError(kind, f"{self._address} returned HTTP {status} for /_up") from None
+            detail = f"{self._address} returned HTTP {status} for /_up{response.reason}"
+            raise PollError(kind, detail) from None
 
     async def _update_stats(self) -> None:
-        if clock.now() - self._stats_at < STATS_INTERVAL_US:
-            return
         previous, requested_at = self._stats, clock.now()
         self._stats = await self._get_json(f"{LOCAL}/_system", SystemStats)
         self._stats_at = clock.now()
@@ -143,6 +227,24 @@ class CouchNode:
         tolerance = START_TOLERANCE_US + self._stats_at - requested_at
         if self._stats.uptime < previous.uptime or started_at - self._started_at > tolerance:
             self._started_at = started_at
+        self._update_traffic(previous)
+
+    def _update_traffic(self, previous: SystemStats) -> None:
+        """Add the traffic since the previous statistics that our own logins can't explain."""
+        counts = self._http.request_counts.copy()
+        logins = 1 + max((counts - self._request_counts).values(), default=0)
+        self._request_counts, totals, self._traffic = counts, self._traffic, {}
+        for peer, now in self._stats.distribution.items():
+            before = previous.distribution.get(peer, now)
+            packets = now.send_cnt - before.send_cnt - logins * PACKETS_PER_LOGIN
+            size = now.send_oct - before.send_oct - logins * BYTES_PER_LOGIN
+            if now.send_cnt:
+                sent = totals.get(peer, PeerTraffic(0, 0))
+                self._traffic[peer] = PeerTraffic(
+                    sent.messages_sent + max(0, packets),
+                    sent.bytes_sent + max(0, size),
+                    now.send_pend,
+                )
 
     async def _update_shard_maps(self) -> None:
         info = await self._get_json(f"{LOCAL}/_dbs", FileInfo)
@@ -163,10 +265,11 @@ class CouchNode:
             self._changed = dict(self._maps.by_database)
         size, requested_at = self._page_size, clock.now()
         query = f"include_docs=true&conflicts=true&limit={size}&since={self._maps_seq}"
+        path = f"{LOCAL}/_dbs/_changes?{query}"
         self._endpoint.extend_timeout(PAGE_TIMEOUT_S + REQUEST_TIMEOUT_S)
         try:
             async with asyncio.timeout(PAGE_TIMEOUT_S):
-                changes = (await self._get_json(f"{LOCAL}/_dbs/_changes?{query}", Changes)).results
+                changes = (await self._http.get_json(self._address, path, Changes)).results
         except TimeoutError:
             self._page_size = MAPS_PER_PAGE_MIN
             return
@@ -190,15 +293,18 @@ async def read_copy(http: HttpClient, address: Address, shard: Shard) -> Replica
     """Read the document count and update sequence of a shard's replica on one node. Raises
     PollError on failure.
     """
-    status, body = await http.request(address, _shard_path(shard))
+    status, body = response = await http.request(address, _shard_path(shard))
     if status == 404:
         return ReplicaState()
+    if status == 500:
+        return ReplicaState(error=f"{address} returned HTTP 500{response.reason}")
     try:
         info = decode(body, type=FileInfo)
     except ValueError:
-        detail = f"HTTP {status} for range {shard.range} of database {shard.database}"
-        raise PollError("other", detail) from None
-    return ReplicaState(info.uuid, info.doc_count + info.doc_del_count, info.update_seq)
+        subject = f"range {shard.range} of database {shard.database}"
+        raise PollError("other", f"unknown response (HTTP {status}) for {subject}") from None
+    documents = info.doc_count + info.doc_del_count
+    return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_cut_off)
 
 
 async def read_checkpoints(
@@ -212,8 +318,13 @@ async def read_checkpoints(
     if not copy.uuid:
         return copy
     path = _shard_path(shard)
-    changes = await http.get_json(address, f"{path}/_changes?descending=true&limit=1", Changes)
-    checkpoints = await http.get_json(address, path + _CHECKPOINTS, Checkpoints)
+    try:
+        changes = await http.get_json(address, f"{path}/_changes?descending=true&limit=1", Changes)
+        checkpoints = await http.get_json(address, path + _CHECKPOINTS, Checkpoints)
+    except PollError as error:
+        if error.kind != "not-ready":
+            raise
+        return ReplicaState(error=error.detail)
     return copy._replace(
         last_change=max((change.seq for change in changes.results), default=0),
         received=checkpoints.received_seq_by_source(copy.uuid),

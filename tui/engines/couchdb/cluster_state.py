@@ -17,7 +17,7 @@ from tui.engines.couchdb.shard_maps import (
 )
 from tui.engines.errors import PollError
 
-Absence = Literal["down", "hung", "disconnected", "maintenance", "removed"]
+Absence = Literal["down", "unreachable", "hung", "disconnected", "maintenance", "removed"]
 """The reason why a node can't use the copies of an owner."""
 
 
@@ -37,11 +37,12 @@ class ClusterState:
         self.replies = {name: replies[name] for name in names if name in self.members}
         """The replies of the members. If no member responds, those of the former members."""
         self.replies = self.replies or dict(replies)
-        self.outsiders = [name for name in names if name not in self.members]
-        """The nodes that respond but aren't members."""
+        self.outsiders = {name: replies[name] for name in names if name not in self.members}
+        """The replies of the nodes that aren't members."""
         self.errors = errors
         self.connected = frozenset[NodeId]().union(
-            *(reply.membership.all_nodes for reply in self.replies.values())
+            *(reply.membership.all_nodes for reply in self.replies.values()),
+            (name for name, error in errors.items() if error.kind in ("auth", "not-ready")),
         )
         """The nodes that respond, or to which a responding member is connected."""
         self.hung = frozenset(name for name, error in errors.items() if error.kind == "timeout")
@@ -55,6 +56,8 @@ class ClusterState:
         self.idle_members = sorted(self.members - self.maps.copy_counts.keys(), key=natural_order)
         """The members that own no range."""
         self.down = tuple(sorted(self.members - self.connected - self.hung, key=natural_order))
+        self.stopped = frozenset(n for n in self.down if n in errors and errors[n].kind == "refused")
+        """The nodes in `down` whose HTTP port is closed. The others might only be cut off."""
         self.in_maintenance = tuple(n for n, r in self.replies.items() if r.status == MAINTENANCE)
         self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
 
@@ -75,7 +78,7 @@ class ClusterState:
     @cached_property
     def databases_created_twice(self) -> list[str]:
         """The databases that were created separately on disconnected nodes."""
-        if not any(map(self.disconnected_peers, self.replies)):
+        if not self.is_split and len({r.membership.cluster_nodes for r in self.replies.values()}) < 2:
             return []
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [
@@ -83,6 +86,19 @@ class ClusterState:
             for name in sorted(self.differing, key=display_order)
             if have_separate_origins([maps[name] for maps in all_maps if name in maps])
         ]
+
+    @cached_property
+    def is_split(self) -> bool:
+        """Whether some running members aren't connected to each other."""
+        return any(map(self.disconnected_peers, self.replies))
+
+    def databases_hidden_by(self, outsider: NodeId) -> list[str]:
+        """Return the databases that exist both in the cluster and, separately, on a node that isn't
+        a member. If the node joins, only one shard map of each remains in use.
+        """
+        ours, theirs = self.maps.by_database, self.outsiders[outsider].maps.by_database
+        common = ours.keys() & theirs.keys()
+        return [name for name in common if have_separate_origins([ours[name], theirs[name]])]
 
     def nodes_with_other_map(self, database: str) -> tuple[NodeId, ...]:
         """Return the nodes that lack a database's shard map, or else the nodes that have its least
@@ -110,7 +126,9 @@ class ClusterState:
         if owner not in observer.membership.all_nodes:
             if owner not in self.members:
                 return "removed"
-            return "disconnected" if owner in self.connected else "down"
+            if owner in self.connected:
+                return "disconnected"
+            return "down" if owner in self.stopped else "unreachable"
         reply = self.replies.get(owner)
         return "maintenance" if reply is not None and reply.status == MAINTENANCE else None
 

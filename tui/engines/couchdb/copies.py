@@ -21,7 +21,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from tui.engines.couchdb.shard_maps import ShardMaps
+from tui.engines.couchdb.shard_maps import ShardMaps, comparable_ranges
 
 FIRST_ROUND_RANGES: Final = 128
 """Number of ranges in the first round, which is the only complete round of a one-shot command."""
@@ -61,6 +61,10 @@ class ReplicaState(NamedTuple):
     """
     received: Mapping[str, int] = {}
     """The checkpoint for each other copy, by the UUID of that copy."""
+    error: str = ""
+    """The error that the node reports for the file. If it is set, the other fields are unknown."""
+    is_cut_off: bool = False
+    """The value of `FileInfo.is_cut_off`."""
 
 
 class ReplicaLag(NamedTuple):
@@ -89,6 +93,8 @@ class CatchUpVerification(NamedTuple):
 
 
 Readings = Mapping[NodeId, ReplicaState]
+Plan = Mapping[Shard, Mapping[NodeId, tuple[str, ...]]]
+"""The shards to read, each with the ranges that make up each owner's copy."""
 
 
 class ReplicaTracker:
@@ -104,6 +110,8 @@ class ReplicaTracker:
         self.passes = 0
         """Number of passes in which every range has had its turn."""
         self.verifications: dict[NodeId, CatchUpVerification] = {}
+        self.faults: dict[Shard, Readings] = {}
+        """The copies that had an error or were cut off. The shard read longest ago comes first."""
         self._urgent: dict[Shard, None] = {}
         """The shards that a verification needs to read. They come before those in `_queue`."""
         self._counts: dict[Shard, int] = {}
@@ -146,13 +154,13 @@ class ReplicaTracker:
         pending = {
             Shard(database, each.suffix, name): 0
             for database, each in maps.by_database.items()
-            for name, owners in each.placement.ranges
+            for name, owners in comparable_ranges(each.placement).items()
             if node in owners
         }
         self.verifications[node] = CatchUpVerification(at, pending)
         self._urgent |= dict.fromkeys(pending)
 
-    def plan_round(self, maps: ShardMaps, at: int) -> dict[Shard, tuple[NodeId, ...]] | None:
+    def plan_round(self, maps: ShardMaps, at: int) -> Plan | None:
         """Return the shards to read in the next polling round, each mapped to its owners. Return
         None if no round is due.
         """
@@ -165,7 +173,8 @@ class ReplicaTracker:
         if not self.verifications:
             self._urgent.clear()
         has_others = bool(self._queue or self._urgent)
-        shards = dict.fromkeys(islice(self._goals, limit // 2 if has_others else limit))
+        shards = dict.fromkeys(islice(self.faults, limit // 4))
+        shards |= dict.fromkeys(islice(self._goals, limit // (1 + has_others) - len(shards)))
         shards |= dict.fromkeys(islice(self._urgent, limit - len(shards)))
         while self._queue and (len(shards) < limit or self._queue[0] in shards):
             shards[self._queue.popleft()] = None
@@ -176,7 +185,7 @@ class ReplicaTracker:
         self._queue = deque(
             Shard(database, each.suffix, name)
             for database, each in maps.by_database.items()
-            for name, _ in each.placement.ranges
+            for name in comparable_ranges(each.placement)
         )
         self._pass_at, self.total = at, len(self._queue)
         current = set(self._queue)
@@ -192,17 +201,19 @@ class ReplicaTracker:
             is_wanted and has_changes and self._in_sync.get(shard) != _hash_update_sequences(copies)
         )
 
-    def record_round(
-        self, plan: Mapping[Shard, Collection[NodeId]], readings: Mapping[Shard, Readings], at: int
-    ) -> None:
+    def record_round(self, plan: Plan, readings: Mapping[Shard, Readings], at: int) -> None:
         """Record the results of one polling round.
 
         If a shard is missing from `readings`, it couldn't be read, and its previous state is kept.
         """
         self._first_round_at = self._first_round_at or at
         for shard, owners in plan.items():
+            self.faults.pop(shard, None)
             if shard in readings:
-                self._record(shard, owners, readings[shard], at)
+                copies = readings[shard].items()
+                if faults := {node: c for node, c in copies if c.error or c.is_cut_off}:
+                    self.faults[shard] = faults
+                self._record(shard, owners, {node: c for node, c in copies if not c.error}, at)
             elif shard in self._goals:
                 self._goals[shard] = self._goals.pop(shard)
             self._urgent.pop(shard, None)
@@ -277,9 +288,9 @@ def _hash_update_sequences(copies: Readings) -> int:
     return hash(frozenset((copy.uuid, copy.update_seq) for copy in copies.values()))
 
 
-def _shard_owners(shard: Shard, maps: ShardMaps) -> tuple[NodeId, ...]:
+def _shard_owners(shard: Shard, maps: ShardMaps) -> Mapping[NodeId, tuple[str, ...]]:
     """Return the owners of a shard, or no nodes if the shard no longer exists."""
     current = maps.by_database.get(shard.database)
     if current is None or current.suffix != shard.suffix:
-        return ()
-    return next((owners for name, owners in current.placement.ranges if name == shard.range), ())
+        return {}
+    return comparable_ranges(current.placement).get(shard.range, {})

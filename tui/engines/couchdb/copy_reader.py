@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
+from itertools import islice
 from typing import Final
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
 from tui.engines.couchdb.client import read_checkpoints, read_copy
 from tui.engines.couchdb.cluster_state import ClusterState
-from tui.engines.couchdb.copies import ReplicaState, ReplicaTracker, Shard
+from tui.engines.couchdb.copies import ROUND_RANGES, Plan, ReplicaState, ReplicaTracker, Shard
 from tui.engines.errors import PollError
 from tui.engines.http import HttpClient
 
 COPY_TIMEOUT_S: Final = 10.0
 """Seconds after which a node's remaining copies are left out of a round."""
-
-Plan = Mapping[Shard, tuple[NodeId, ...]]
 
 
 class ReplicaReader:
@@ -71,19 +70,34 @@ class ReplicaReader:
                     slow.add(node)
                 incomplete.add(shard)
 
-        def counts(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
-            return read_copy(self._http, addresses[node], shard)
+        async def counts(node: NodeId, shard: Shard) -> ReplicaState:
+            files = [shard._replace(range=name) for name in plan[shard][node]]
+            parts = [await read_copy(self._http, addresses[node], file) for file in files]
+            first = max(parts, key=lambda part: (part.error, part.is_cut_off))
+            return first._replace(documents=sum(part.documents for part in parts))
 
         def checkpoints(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
-            return read_checkpoints(self._http, addresses[node], shard, readings[shard][node])
+            file = shard._replace(range=plan[shard][node][0])
+            return read_checkpoints(self._http, addresses[node], file, readings[shard][node])
+
+        async def errors(node: NodeId, shard: Shard) -> ReplicaState:
+            copy = await checkpoints(node, shard)
+            return copy if copy.error else readings[shard][node]
 
         await asyncio.gather(*(read_all(node, plan, counts) for node in addresses))
         changed = {
-            shard: tuple(copies)
+            shard: {node: plan[shard][node] for node in copies}
             for shard, copies in readings.items()
-            if shard not in incomplete and self._tracker.needs_checkpoints(shard, copies)
+            if shard not in incomplete
+            and all(parts == (shard.range,) for parts in plan[shard].values())
+            and self._tracker.needs_checkpoints(shard, copies)
         }
         await asyncio.gather(*(read_all(node, changed, checkpoints) for node in addresses))
+        # The counts come from a file's header, so damage behind it needs a request of its own.
+        sample = islice(plan, 0 if self._tracker.rounds else ROUND_RANGES)
+        suspects = {*sample, *self._tracker.faults}.difference(changed, incomplete)
+        probed = {shard: owners for shard, owners in plan.items() if shard in suspects}
+        await asyncio.gather(*(read_all(node, probed, errors) for node in addresses))
         complete = {shard: copies for shard, copies in readings.items() if shard not in incomplete}
         self._tracker.record_round(plan, complete, clock.now())
         if plan:

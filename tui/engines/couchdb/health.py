@@ -6,7 +6,7 @@ Each problem has one finding. The findings about nodes and copies have no next s
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -14,7 +14,9 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.checks import SETTLE_US
 from tui.engines.couchdb.availability import Level, check_availability, find_shortage
+from tui.engines.couchdb.client import LoginTimeoutError
 from tui.engines.couchdb.cluster_state import ClusterState
+from tui.engines.couchdb.copies import Readings, Shard
 from tui.engines.couchdb.phrases import (
     describe_databases,
     first_databases,
@@ -22,7 +24,7 @@ from tui.engines.couchdb.phrases import (
     ordered,
 )
 from tui.engines.couchdb.recovery import CatchUp
-from tui.engines.couchdb.replies import MAINTENANCE
+from tui.engines.couchdb.replies import OUT_OF_SERVICE
 from tui.engines.findings import CandidateFinding, connected_components
 from tui.view.format import counted, joined, with_verb
 
@@ -30,13 +32,17 @@ SYNC_US: Final = 3_000_000
 """Microseconds that a change of `_dbs` or `_nodes` may take to reach all nodes."""
 RISKS: Final = frozenset((
     "below-quorum", "not-connected", "copies-down", "catching-up", "copies-behind", "removed-owner",
-    "maintenance-mode", "not-in-service",
+    "maintenance-mode", "not-in-service", "idle-member-down", "split-failed", "same-name",
+    "not-a-member",
 ))  # fmt: skip
 """Subcodes of the alarms during which all requests still succeed."""
 
 
 def check_cluster(
-    state: ClusterState, differing_names: Sequence[str], catch_ups: Sequence[CatchUp]
+    state: ClusterState,
+    differing_names: Sequence[str],
+    catch_ups: Sequence[CatchUp],
+    faults: Mapping[Shard, Readings],
 ) -> Iterator[CandidateFinding]:
     """Yield the problems of a cluster, most severe first.
 
@@ -62,17 +68,22 @@ def check_cluster(
     yield from _check_connections(state)
     yield from _check_map_differences(state, differing_names)
     yield from _check_hung_nodes(state)
+    yield from _check_node_errors(state)
+    yield from _check_shard_files(faults)
     yield from by_subcode.get("copies-down", ())
+    yield from _check_idle_members_down(state)
     if not explained.issuperset(state.removed_owners):
         yield from _check_removed_owners(state)
-    yield from _check_catch_ups(state, catch_ups)
+    yield from _check_catch_ups(state, catch_ups, faults)
     if state.removed_owners:  # A new member that waits for its shards is part of the replacement.
         explained.update(state.idle_members)
     if not explained.issuperset(state.in_maintenance):
         yield _maintenance_finding(state, catch_ups)
     yield from _check_load_balancing(state)
     yield from _check_member_lists(state)
+    yield from _check_failed_splits(state)
     yield from _check_idle_members(state)
+    yield from _check_setup(state)
 
 
 # --- shard maps ------------------------------------------------------------------------------------
@@ -111,7 +122,7 @@ def _check_map_differences(
     finding = Finding(
         "owners-disagree", f"Requests for {describe_databases(names)} depend on the node",
         f"{with_verb(nodes, 'has', 'have')} {kind} shard map for {name}", nodes,
-        next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync errors",
+        next_step=f"if this lasts, check the log of {joined(nodes)} for mem3_sync and disk errors",
         short_step="check the logs for mem3_sync errors", subcode="maps-differ",
         rings=first_databases(names),
     )  # fmt: skip
@@ -147,7 +158,7 @@ def _check_idle_members(state: ClusterState) -> Iterator[CandidateFinding]:
     if not state.maps.by_database:
         impact = "The cluster has no databases"
         yield CandidateFinding(Finding("owns-nothing", impact, alarm=False, subcode="no-databases"))
-    elif (idle := tuple(state.idle_members)) and not state.removed_owners:
+    elif (idle := ordered({*state.idle_members} - {*state.down})) and not state.removed_owners:
         finding = Finding(
             "owns-nothing", f"{with_verb(idle, 'owns', 'own')} no shards",
             "CouchDB doesn't move existing shards to a new member", idle, alarm=False,
@@ -156,11 +167,68 @@ def _check_idle_members(state: ClusterState) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
+def _check_failed_splits(state: ClusterState) -> Iterator[CandidateFinding]:
+    for name, reply in state.replies.items():
+        if failed := [job for job in reply.splits if job.job_state == "failed"]:
+            job, rings = failed[0], first_databases(each.database for each in failed)
+            finding = Finding(
+                "move-stuck", f"A shard split of database {job.database} failed on {name}",
+                f"the node reports {str(job.state_info.get('reason', 'no reason'))[:120]}", (name,),
+                next_step=f"check the log of {name}, send DELETE /_reshard/jobs/{job.id}, and "
+                "create the job again",
+                short_step=f"check the log of {name}", subcode="split-failed", rings=rings,
+            )  # fmt: skip
+            yield CandidateFinding(finding)
+
+
+def _check_setup(state: ClusterState) -> Iterator[CandidateFinding]:
+    """Report the omitted steps of a cluster's setup, which affect only some applications."""
+    logins = [reply.logins for reply in state.replies.values() if reply.logins]
+    needed = {each.users_database for each in logins} | {"_replicator"}
+    if state.maps.complete and (missing := sorted(needed - state.maps.by_database.keys())):
+        effects = {"replications" if name == "_replicator" else "users" for name in missing}
+        finding = Finding(
+            "setup-incomplete", f"No {' or '.join(sorted(effects))} can be stored",
+            f"the cluster has no database {' or '.join(missing)}", alarm=False,
+            subcode="system-database-missing",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+    impact, cause = "An admin's session can fail on other nodes", "the password hashes in [admins]"
+    if has_secrets := len({each.secret for each in logins}) > 1:
+        impact, cause = "A session fails on other nodes", "the values of chttpd_auth/secret"
+    if has_secrets or len({each.admins for each in logins}) > 1:
+        finding = Finding(
+            "setup-incomplete", impact, f"{cause} differ", alarm=False, subcode="sessions-differ"
+        )
+        yield CandidateFinding(finding)
+
+
 # --- copies ----------------------------------------------------------------------------------------
 
 
+def _check_shard_files(faults: Mapping[Shard, Readings]) -> Iterator[CandidateFinding]:
+    """Report the copies that a node can't read, or to which it couldn't write."""
+    copies = [(n, s.database, c.error) for s, each in faults.items() for n, c in each.items()]
+    for is_error in {bool(error) for _, _, error in copies}:
+        names, databases, errors = zip(*(c for c in copies if bool(c[2]) == is_error), strict=True)
+        nodes, subject = ordered(names), describe_databases({*databases})
+        finding = Finding(
+            "copies-missing", f"{joined(nodes)} can't read a copy of {subject}", min(errors),
+            short=f"{name_or_count(nodes)} can't read a copy", short_cause="a shard returns an error",
+            subcode="copy-unreadable",
+        ) if is_error else Finding(
+            "space-short", f"The last write to {subject} failed on {joined(nodes)}",
+            "a shard file ends in the middle of a write, as it does on a full disk",
+            short=f"A write failed on {name_or_count(nodes)}", short_cause="the disk might be full",
+            subcode="write-failed",
+        )  # fmt: skip
+        finding = replace(finding, nodes=nodes, rings=first_databases(databases))
+        # A write that is in progress can also end at a block, but not in two readings.
+        yield CandidateFinding(finding, SYNC_US)
+
+
 def _check_catch_ups(
-    state: ClusterState, catch_ups: Sequence[CatchUp]
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
 ) -> Iterator[CandidateFinding]:
     """Report the copies that serve requests although they might lack writes.
 
@@ -178,6 +246,7 @@ def _check_catch_ups(
     nodes, documents = ordered(each.node for each in stale), sum(each.documents for each in stale)
     rings = first_databases(name for each in stale for name in each.databases)
     is_stuck = any(each.is_stalled or each.blockers for each in stale)
+    is_stuck |= any(node in nodes for copies in faults.values() for node in copies)
     predicate = ("is behind", "are behind") if is_stuck else ("is catching up", "are catching up")
     cause = with_verb(nodes, *predicate)
     finding = Finding(
@@ -237,14 +306,46 @@ def _check_connections(state: ClusterState) -> Iterator[CandidateFinding]:
 def _check_hung_nodes(state: ClusterState) -> Iterator[CandidateFinding]:
     if nodes := ordered(state.hung & state.members):
         impact = f"Requests to {joined(nodes)} hang"
-        cause = f"{'it is' if len(nodes) == 1 else 'they are'} paused, hung or overloaded"
+        cause = f"{'it is' if len(nodes) == 1 else 'they are'} paused, overloaded or cut off"
         finding = Finding("member-away", impact, cause, nodes, subcode="member-hung")
         yield CandidateFinding(finding, SETTLE_US)
 
 
+def _check_node_errors(state: ClusterState) -> Iterator[CandidateFinding]:
+    """Report the running members that answer with errors, or whose logins hang."""
+    failing = {n: e for n, e in state.errors.items() if e.kind == "not-ready" and n in state.members}
+    if waiting := ordered(n for n, e in failing.items() if isinstance(e, LoginTimeoutError)):
+        # These nodes are victims, so the finding doesn't list them as its cause.
+        finding = Finding(
+            "answers-slow", f"Logins hang on {joined(waiting)}",
+            "each login waits for the nodes that store _users",
+            next_step="check the load of the nodes that store _users, and the links to them",
+            short=f"Logins hang on {name_or_count(waiting)}", short_step="check the other nodes",
+            subcode="logins-hang",
+        )  # fmt: skip
+        yield CandidateFinding(finding, SETTLE_US)
+    if nodes := ordered(failing.keys() - waiting):
+        finding = Finding(
+            "member-away", f"{with_verb(nodes, 'returns', 'return')} errors",
+            failing[nodes[0]].detail, nodes, next_step=f"check the log of {joined(nodes)}",
+            short_step="check the log", subcode="member-errors",
+        )  # fmt: skip
+        yield CandidateFinding(finding, SYNC_US)
+
+
+def _check_idle_members_down(state: ClusterState) -> Iterator[CandidateFinding]:
+    if state.maps.complete and (nodes := ordered({*state.down} & {*state.idle_members})):
+        finding = Finding(
+            "member-away", "New databases can lack a copy",
+            f"no node is connected to {joined(nodes)}, which {'owns' if len(nodes) == 1 else 'own'} no shards",
+            nodes, short_cause=with_verb(nodes, "is absent", "are absent"), subcode="idle-member-down",
+        )  # fmt: skip
+        yield CandidateFinding(finding, SETTLE_US, report_at_once=True)
+
+
 def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report the nodes whose copies are in service, but whose `/_up` endpoint doesn't return "ok"."""
-    for status in sorted({reply.status for reply in state.replies.values()} - {"ok", MAINTENANCE}):
+    for status in sorted({reply.status for reply in state.replies.values()} & {*OUT_OF_SERVICE}):
         nodes = tuple(name for name, reply in state.replies.items() if reply.status == status)
         step, short_step = "check that the nodes in cluster/seedlist are up", "check the seed nodes"
         if status == "nolb":
@@ -259,12 +360,19 @@ def _check_load_balancing(state: ClusterState) -> Iterator[CandidateFinding]:
 
 
 def _check_member_lists(state: ClusterState) -> Iterator[CandidateFinding]:
+    for name in state.outsiders:
+        if databases := state.databases_hidden_by(name):
+            finding = Finding(
+                "data-diverges", f"Adding {name} would hide documents of {describe_databases(databases)}",
+                "the node is not a member, and has its own database with that name", (name,),
+                short=f"Adding {name} would hide documents", short_cause="it has its own databases",
+                subcode="same-name", rings=first_databases(databases),
+            )  # fmt: skip
+            yield CandidateFinding(finding)
     if nodes := tuple(name for name in state.outsiders if name not in state.removed_owners):
         finding = Finding(
             "views-differ", f"{with_verb(nodes, 'is', 'are')} not in the cluster",
-            "no member has that name in _nodes", nodes,
-            next_step="add the node to _nodes, or remove it from the address",
-            short_step="add the node to _nodes", subcode="not-a-member",
+            "no member has that name in _nodes", nodes, subcode="not-a-member",
         )  # fmt: skip
         yield CandidateFinding(finding, SYNC_US)
     lists = {name: reply.membership.cluster_nodes for name, reply in state.replies.items()}

@@ -48,10 +48,12 @@ class CatchUp(NamedTuple):
     is_behind: bool
     """Whether a copy has been behind for longer than normal replication takes."""
     is_stalled: bool = False
+    unevenly_split: tuple[str, ...] = ()
+    """The first few databases whose copies can't be verified, because their ranges differ."""
 
     @property
     def is_done(self) -> bool:
-        return not (self.remaining or self.blockers)
+        return not (self.remaining or self.blockers or self.unevenly_split)
 
     @property
     def may_lack_documents(self) -> bool:
@@ -98,6 +100,8 @@ class RecoveryMonitor:
         self._started_at |= started_at
         if state.maps.complete and state.maps is not self._maps:
             names |= find_added_owners(self._maps or state.maps, state.maps)
+            uneven = (self._maps or state.maps).unevenly_split
+            names |= uneven.keys() - state.maps.unevenly_split.keys()
             self._maps = state.maps
         return names
 
@@ -126,6 +130,7 @@ class RecoveryMonitor:
                 name, total, *amounts, first_databases(s.database for s in behind or pending),
                 _find_verification_blockers(state, name), name in state.in_maintenance, bool(behind),
                 is_stalled=bool(behind) and at - progress[name][1] >= STALL_US,
+                unevenly_split=first_databases(state.maps.unevenly_split.get(name, ())),
             )  # fmt: skip
             if catch_up.is_done and not catch_up.in_maintenance:
                 verifications.pop(name, None)
@@ -182,6 +187,9 @@ def _catch_up_stage(catch_up: CatchUp) -> RecoveryStage:
     name, total = catch_up.node, catch_up.total
     if catch_up.blockers:
         detail = f"The copies on {name} can't be verified without {joined(catch_up.blockers)}."
+        return _copies_stage(name, "waiting", detail, 0, total)
+    if catch_up.unevenly_split and not catch_up.remaining:
+        detail = f"The copies on {name} can't be verified until all copies have the same ranges."
         return _copies_stage(name, "waiting", detail, 0, total)
     if catch_up.is_done:
         detail = f"Every copy on {name} has the writes that it missed."

@@ -7,10 +7,14 @@ from typing import Final
 from msgspec import Raw, Struct
 
 from cluster.values.members import Address, NodeId
+from cluster.values.observed import PeerTraffic, SkippedCheck
 from tui.engines.couchdb.shard_maps import ShardMaps
 
 MAINTENANCE: Final = "maintenance_mode"
 """The status of a node whose copies take no part in reads and writes."""
+OUT_OF_SERVICE: Final = ("nolb", "seeding")
+"""The statuses of a node whose copies are in use, but that load balancers should skip."""
+BLOCK_BYTES: Final = 4_096
 
 
 class Welcome(Struct, frozen=True):
@@ -62,13 +66,57 @@ class SystemStats(Struct, frozen=True):
         return sum(size for kind, size in self.memory.items() if not kind.endswith("_used"))
 
 
+class FileSizes(Struct, frozen=True):
+    file: int = 0
+
+
 class FileInfo(Struct, frozen=True):
     """The state of one database file on one node."""
 
     update_seq: int
-    uuid: str = ""
-    doc_count: int = 0
-    doc_del_count: int = 0
+    uuid: str
+    doc_count: int
+    doc_del_count: int
+    sizes: FileSizes = FileSizes()
+
+    @property
+    def is_cut_off(self) -> bool:
+        """Whether the file ends in the middle of a write. Every commit ends with a short header at
+        the start of a block, whereas a full disk stops a write at the end of a block.
+        """
+        return self.sizes.file > 0 and self.sizes.file % BLOCK_BYTES == 0
+
+
+class SplitJob(Struct, frozen=True):
+    """A job that splits one copy of a shard. Each node stores its own jobs in `_dbs`."""
+
+    id: str
+    source: str
+    """The name of the shard file, as shards/RANGE/DATABASE.SUFFIX."""
+    job_state: str
+    state_info: dict[str, object] = {}
+
+    @property
+    def database(self) -> str:
+        return self.source.split("/", 2)[-1].rpartition(".")[0]
+
+
+class SplitJobRow(Struct, frozen=True):
+    doc: SplitJob
+
+
+class SplitJobs(Struct, frozen=True):
+    rows: list[SplitJobRow]
+
+
+class LoginSettings(Struct, frozen=True):
+    """The settings of one node that determine which logins and sessions it accepts."""
+
+    users_database: str
+    admins: int
+    """A hash of the server admins' stored passwords, whose salts are part of a session's key."""
+    secret: int
+    """A hash of the secret that signs sessions."""
 
 
 class Change(Struct, frozen=True):
@@ -130,3 +178,9 @@ class NodeReply(Struct, frozen=True):
     """Time at which `stats` was read, in microseconds since the Unix epoch."""
     started_at: int
     """Start time of the node in microseconds since the Unix epoch, or 0 if it is unknown."""
+    traffic: dict[NodeId, PeerTraffic] = {}
+    """The traffic to each peer, without the part that polling can have caused."""
+    splits: tuple[SplitJob, ...] = ()
+    logins: LoginSettings | None = None
+    skipped: tuple[SkippedCheck, ...] = ()
+    """The optional requests that failed."""

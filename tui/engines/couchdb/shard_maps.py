@@ -122,6 +122,30 @@ def to_ring_layout(placement: Placement, members: frozenset[NodeId] = frozenset(
     return build_layout(template, owners_by_end, members)
 
 
+@lru_cache(maxsize=1_024)
+def comparable_ranges(placement: Placement) -> dict[str, dict[NodeId, tuple[str, ...]]]:
+    """Return the ranges for which copies can be compared, and the parts of each on each owner.
+
+    Each copy is split separately, so one node's range can equal several ranges of another node.
+    Overlapping ranges are therefore merged. A node that has only a part of the result is omitted.
+    """
+    groups: list[tuple[str, str, dict[NodeId, tuple[str, ...]]]] = []
+    for name, owners in placement.ranges:
+        overlaps = bool(groups) and name[:8] <= groups[-1][1]
+        first, last, parts = groups.pop() if overlaps else (name[:8], name[9:], {})
+        parts |= {node: (*parts.get(node, ()), name) for node in owners}
+        groups.append((first, max(last, name[9:]), parts))
+    return {
+        whole: {node: own for node, own in parts.items() if sum(map(_size, own)) == _size(whole)}
+        for first, last, parts in groups
+        for whole in [f"{first}-{last}"]
+    }
+
+
+def _size(name: str) -> int:
+    return int(name[9:], 16) - int(name[:8], 16) + 1
+
+
 def display_order(database: str) -> tuple[bool, str]:
     """Return a sort key that puts system databases, such as `_users`, last."""
     return database.startswith("_"), database
@@ -165,10 +189,27 @@ class ShardMaps:
         return [name for name, each in self.by_database.items() if not each.valid]
 
     @cached_property
+    def unevenly_split(self) -> dict[NodeId, list[str]]:
+        """The databases in which each node has a range that overlaps a different range. Only the
+        document counts of such copies can be compared.
+        """
+        databases: dict[NodeId, list[str]] = {}
+        for placement, names in self.databases_by_placement.items():
+            wholes = comparable_ranges(placement)
+            parts = {name for name, _ in placement.ranges}.difference(wholes)
+            for node in {
+                node
+                for name, owners in placement.ranges
+                if any(name[:8] <= part[9:] and part[:8] <= name[9:] for part in parts)
+                for node in owners
+            }:
+                databases.setdefault(node, []).extend(names)
+        return databases
+
+    @cached_property
     def _owner_sets(self) -> frozenset[tuple[NodeId, ...]]:
-        return frozenset(
-            owners for placement in self.databases_by_placement for _, owners in placement.ranges
-        )
+        ranges = (comparable_ranges(placement) for placement in self.databases_by_placement)
+        return frozenset(tuple(owners) for each in ranges for owners in each.values())
 
     def co_owners(self, names: Collection[NodeId]) -> set[NodeId]:
         """Return the other nodes that share a range with one of the given nodes."""

@@ -15,7 +15,7 @@ from tui.scene import Scene
 from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
 from tui.screens.observed.table import Cell, Column, paint_table
 from tui.screens.panels.ring_state import LABEL_WIDTH, node_labels
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, traits_of
 from tui.view.format import counted, short_number, size
 from tui.view.text_width import clip
 
@@ -60,12 +60,13 @@ def paint_links_panel(
     rates = [link.messages_per_s for link in links if link.messages_per_s >= 0]
     status = [f"{short_number(sum(rates))} {messages}/s"] if rates else []
     hidden = len(links) - len(shown)
+    is_lower_bound = traits_of(scene.view.nodes).polls_cause_traffic
     inner = paint_panel(
         frame,
         box,
         "Messages",
         tab=tab,
-        subtitle="between nodes",
+        subtitle="at least, without polling" if is_lower_bound else "between nodes",
         status=[f"{size(queued)} queued"] if queued else status,
         status_role="warn" if queued else "accent",
         legend=[[(counted(hidden, "more link"), "muted")]] if hidden else [],

@@ -63,6 +63,7 @@ _IMPORTANT_NOTICES: Final = (
     "uneven-ownership",
     "route-needed",
     "route-uncertain",
+    "setup-incomplete",
 )
 """Codes of the notices that the full verdict includes even if the status line has no room."""
 

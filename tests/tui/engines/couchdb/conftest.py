@@ -9,7 +9,7 @@ import pytest
 from tests.tui.engines.couchdb.fake import PASSWORD, FakeCluster, fake_cluster
 from tests.tui.engines.couchdb.inspector import Inspector, inspecting
 from tests.tui.engines.scenario import reschedule
-from tui.engines.couchdb import copies, health
+from tui.engines.couchdb import client, copies, health
 from tui.engines.couchdb.adapter import CouchAdapter
 
 
@@ -27,8 +27,16 @@ async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[FakeCluster]
         monkeypatch.setattr(health, name, 50_000)
     for name in ("ROUND_INTERVAL_US", "PASS_INTERVAL_US", "COUNT_GRACE_US"):
         monkeypatch.setattr(copies, name, 50_000)
+    monkeypatch.setattr(client, "STATS_INTERVAL_US", 50_000)
     async with fake_cluster() as running:
         yield running
+
+
+@pytest.fixture
+def short_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Shorten the time after which a node counts as hung."""
+    for name in ("REQUEST_TIMEOUT_S", "PROBE_TIMEOUT_S"):
+        monkeypatch.setattr(client, name, 0.4)
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from collections.abc import AsyncGenerator, Iterable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from time import monotonic
 from typing import Any, Final
 from urllib.parse import unquote
 
@@ -50,6 +51,15 @@ class FakeNode:
     """The update sequence up to which this node's replicas have received their peers' changes."""
     page_size_max: int = 1_000
     """The largest number of shard maps that the node can return before the request times out."""
+    version: str = "3.3.1"
+    config: dict[str, dict[str, str]] = field(default_factory=dict[str, dict[str, str]])
+    """The sections of the configuration that differ from those of the other nodes."""
+    splits: list[Document] = field(default_factory=list[Document])
+    responses: dict[str, tuple[int, object]] = field(default_factory=dict[str, tuple[int, object]])
+    """The status and body for each path that contains a key."""
+    logins_hang: bool = False
+    packets: int = 0
+    """Number of packets that the cluster's own work has sent to each peer."""
     requests: list[str] = field(default_factory=list[str])
     running: asyncio.Event = field(default_factory=asyncio.Event)
     runner: web.ServerRunner | None = None
@@ -83,6 +93,8 @@ class FakeCluster:
         async def handle(request: web.BaseRequest) -> web.Response:
             node.requests.append(f"{request.method} {request.raw_path}")
             await node.running.wait()
+            if node.logins_hang and "Authorization" in request.headers:
+                await asyncio.Event().wait()
             if "since" in request.query and int(request.query["limit"]) > node.page_size_max:
                 await asyncio.Event().wait()
             status, body = self._respond(node, request)
@@ -126,8 +138,11 @@ class FakeCluster:
         user = logins.get(request.headers.get("Authorization", ""))
         if user is None and "Authorization" in request.headers:
             return 401, {"error": "unauthorized", "reason": "Name or password is incorrect."}
+        for part, response in node.responses.items():
+            if part in path:
+                return response
         if path == "/":
-            return 200, RECORDED["welcome"]
+            return 200, RECORDED["welcome"] | {"version": node.version}
         if path == "/_up":
             return 200 if node.status == "ok" else 404, {"status": node.status}
         if user != "admin":
@@ -138,9 +153,14 @@ class FakeCluster:
             case []:
                 return 200, {"name": node.name}
             case ["_system"]:
-                counters = RECORDED["system"]["distribution"][C2] | {"send_cnt": len(node.requests)}
+                sent = node.packets + 4 * len(node.requests)  # Each login reads `_users`.
+                counters = {"send_cnt": sent, "send_oct": 100 * sent, "send_pend": 0}
                 peers = dict.fromkeys(node.connected - {node.name}, counters)
-                return 200, RECORDED["system"] | {"distribution": peers}
+                return 200, RECORDED["system"] | {"distribution": peers, "uptime": int(monotonic())}
+            case ["_config", section]:
+                return 200, ({"chttpd_auth": {"secret": "shared"}} | node.config).get(section, {})
+            case ["_dbs", "_local_docs"]:
+                return 200, {"rows": [{"doc": job} for job in node.splits]}
             case ["_dbs"]:
                 state = {"uuid": node.maps_uuid, "update_seq": len(node.changes)}
                 return 200, RECORDED["copy"] | state

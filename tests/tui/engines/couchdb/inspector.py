@@ -44,11 +44,14 @@ class Inspector:
         return await self.until(lambda seen: not seen.poll.unsettled)
 
     async def finds(self, *subcodes: str, within_s: float = 30.0) -> Observation:
-        """Poll until the adapter's findings have exactly the given subcodes, in order."""
+        """Poll until the adapter's findings have exactly the given subcodes, in order. The notices
+        about the setup are ignored.
+        """
         return await self.until(
             lambda seen: (
                 not seen.poll.unsettled
-                and tuple(finding.subcode for finding in seen.view.troubles) == subcodes
+                and subcodes
+                == tuple(f.subcode for f in seen.view.troubles if f.code != "setup-incomplete")
             ),
             within_s,
         )
@@ -63,6 +66,11 @@ class Inspector:
         goal = copies.rounds + count
         await self.until(lambda seen: observations.append(seen) or copies.rounds >= goal)
         return observations
+
+
+def alarms(seen: Observation) -> list[str]:
+    """Return the subcodes of the adapter's alarms."""
+    return [finding.subcode for finding in seen.poll.findings if finding.alarm]
 
 
 def next_step(seen: Observation) -> str:

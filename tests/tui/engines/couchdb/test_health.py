@@ -20,14 +20,12 @@ async def test_healthy_cluster_is_discovered_from_one_node(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     cluster.nodes[C1].connected.add(NodeId("remsh@127.0.0.1"))
-    seen = await inspector.settled()
-    assert (seen.status.fine, seen.diagnoses, seen.poll.skipped_checks) == (True, [], ())
+    seen = await inspector.finds()
+    assert (seen.status.fine, seen.poll.skipped_checks) == (True, ())
     assert sorted(seen.view.nodes) == [C1, C2, C3, C4]
     (ring,) = seen.view.observed.rings
     assert (ring.names, ring.agreed, ring.layout.quorum) == (("quiz",), True, 2)
     assert set(ownership_fractions(ring.layout).values()) == {0.75}
-    seen = await inspector.until(lambda s: any(k.messages_per_s > 0 for k in s.view.observed.links))
-    assert len(seen.view.observed.links) == 12
 
 
 async def test_each_further_failure_has_a_greater_impact(
@@ -65,6 +63,7 @@ async def test_tiny_range_without_a_quorum_is_found(
     assert "<1% of database tiny" in (await inspector.finds("below-quorum")).finding.impact
 
 
+@pytest.mark.usefixtures("short_timeouts")
 async def test_paused_node_is_reported_while_its_peers_are_connected(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

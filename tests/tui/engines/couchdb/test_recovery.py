@@ -6,7 +6,7 @@ import pytest
 
 from cluster.values.members import MemberState, NodeId
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
-from tests.tui.engines.couchdb.inspector import Inspector, inspecting, next_step, stages
+from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step, stages
 from tui.engines.couchdb import recovery
 from tui.engines.couchdb.recovery import CATCH_UP, MOVE_SHARDS, RECONNECT, RESUME, START
 
@@ -48,7 +48,7 @@ async def test_replacement_is_advised_one_step_at_a_time(
     cluster.put(shard_map("pairs", {WHOLE_RING: [C1, C5]}, _rev="2-a"))
     await assert_not_done(inspector, C5)
     seen = await inspector.until(lambda s: [stage.done for stage in s.poll.recovery] == [6])
-    assert seen.diagnoses == ["too-few-owners/below-quorum"]
+    assert alarms(seen) == ["below-quorum"]
     assert ("wait" in next_step(seen), "7 documents" in seen.finding.cause) == (True, True)
 
     new.documents.clear()
@@ -150,6 +150,7 @@ async def test_node_with_the_only_copies_is_never_replaced(
     assert "replace" not in f"{seen.text} {seen.poll.recovery}".lower()
 
 
+@pytest.mark.usefixtures("short_timeouts")
 async def test_paused_node_is_resumed_and_not_started(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:

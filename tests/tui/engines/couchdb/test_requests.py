@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import ssl
+import sys
 from pathlib import Path
 
 import pytest
@@ -31,11 +32,11 @@ async def test_only_allowed_get_requests_reach_the_nodes(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     cluster.put(shard_map("a/b+c$(d)?x=../_config", {"00000000-ffffffff": [C1, C2, C3]}))
-    await inspector.until(lambda _: any("_local_docs" in r for r in cluster.nodes[C1].requests))
+    await inspector.until(lambda _: any("shard-sync" in r for r in cluster.nodes[C1].requests))
     sent = {request for node in cluster.nodes.values() for request in node.requests}
     used = {next(p for p in ALLOWED if re.fullmatch(p, request)) for request in sent}
     assert used == {*ALLOWED}
-    assert all(request.startswith("GET ") and "/_config" not in request for request in sent)
+    assert all(request.startswith("GET ") for request in sent)
 
 
 @pytest.mark.slow
@@ -56,7 +57,7 @@ async def test_ten_thousand_databases_are_judged_with_few_requests(cluster: Fake
         requests.clear()
         for _ in range(5):
             await inspector.poll()
-    assert len(requests) <= 5 * (4 + 3 * ROUND_RANGES)
+    assert len(requests) <= 5 * (5 + 3 * ROUND_RANGES)
     assert not any("_dbs/_changes" in request for request in requests)
 
 
@@ -115,6 +116,33 @@ async def test_rejected_login_is_not_repeated(
     assert {(f.kind, f.retry) for f in failures if f} == {("auth", False)}
     assert ("server admin" in str(failures[-1])) == (user == "reader")
     assert sum(len(node.requests) for node in cluster.nodes.values()) == count
+
+
+async def test_locked_account_is_explained_by_the_server(cluster: FakeCluster) -> None:
+    reason = "Account is temporarily locked due to multiple authentication failures"
+    cluster.nodes[C1].responses["/"] = 403, {"error": "forbidden", "reason": reason}
+    async with inspecting(cluster.address()) as inspector:
+        assert reason in str((await inspector.poll()).failure)
+
+
+@pytest.mark.slow
+async def test_unknown_database_is_a_usage_error(cluster: FakeCluster) -> None:
+    script = Path(__file__).parents[4] / "masterless.py"
+    address = f"{cluster.address()}?database=nope"
+    process = await asyncio.create_subprocess_exec(sys.executable, script, "status", address)
+    assert await process.wait() == 2
+
+
+async def test_traffic_excludes_the_logins_of_the_inspector(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    idle = await inspector.after_rounds()
+    assert len(idle[-1].view.observed.links) == 12
+    assert max(link.messages_per_s for seen in idle for link in seen.view.observed.links) == 0
+    cluster.nodes[C1].packets += 10_000
+    seen = await inspector.until(lambda s: any(k.messages_per_s > 0 for k in s.view.observed.links))
+    assert {link.source for link in seen.view.observed.links if link.messages_per_s > 0} == {C1}
+    assert 9_000 < seen.poll.rows[C1].traffic[C2].messages_sent <= 10_000
 
 
 async def test_missing_user_is_explained(cluster: FakeCluster) -> None:

@@ -1,0 +1,150 @@
+"""The evidence of the CouchDB adapter, and the replies that it must not treat as normal."""
+
+from __future__ import annotations
+
+import pytest
+
+from cluster.values.evidence import Requirement
+from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, RECORDED, FakeCluster, shard_map
+from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step, stages
+from tests.tui.engines.scenario import Observation
+from tui.engines.couchdb.recovery import CATCH_UP
+from tui.engines.couchdb.shard_maps import Placement, comparable_ranges
+
+pytestmark = pytest.mark.slow
+
+FIRST_RANGE = "00000000-1fffffff"
+WHOLE, LOW, HIGH = "00000000-ffffffff", "00000000-7fffffff", "80000000-ffffffff"
+JOB = {"id": "001-a", "source": f"shards/{FIRST_RANGE}/quiz.1798300056"}
+
+
+def requirements(seen: Observation, kind: str) -> list[Requirement]:
+    assert seen.poll.evidence is not None
+    return [each for each in seen.poll.evidence.requirements if each.kind == kind]
+
+
+async def test_each_database_needs_a_quorum_of_usable_copies(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.put(shard_map("_users", {WHOLE: [C1]}))
+    cluster.nodes[C3].status = "maintenance_mode"
+    await cluster.kill(C4)
+    seen = await inspector.settled()
+    assert seen.poll.evidence is not None
+    assert seen.poll.evidence.members == (C1, C2, C3, C4)
+    assert [(r.nodes, r.needed) for r in requirements(seen, "data")] == [((C1, C2), n) for n in (1, 2)]
+    (users,) = requirements(seen, "system-data")
+    assert users.ring is not None
+    assert ("_users" in users.subject, users.needed, users.ring.members) == (True, 1, (C1,))
+
+
+async def test_splits_and_catch_ups_are_operations(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.nodes[C2].splits = [JOB | {"job_state": "running"}]
+    cluster.nodes[C3].splits = [JOB | {"job_state": "completed"}]
+    cluster.nodes[C4].documents[FIRST_RANGE] = 3
+    seen = await inspector.finds("catching-up")
+    assert [(r.nodes, r.needed) for r in requirements(seen, "operation")] == [
+        ((C2,), 1),
+        ((C1, C2, C3, C4), 4),
+    ]
+    assert "disk space" in next_step(seen)
+
+
+@pytest.mark.parametrize(
+    ("field", "value"),
+    [
+        ("version", "4.0.0"),
+        ("status", "draining"),
+        ("splits", [JOB | {"job_state": "paused"}]),
+        ("splits", [{"id": 7}]),
+        ("responses", {"/_config/": (403, {"error": "forbidden"})}),
+        ("responses", {"shards%2F": (200, {"update_seq": 8})}),
+    ],
+)
+async def test_unknown_reply_is_unverified(
+    cluster: FakeCluster, inspector: Inspector, field: str, value: object
+) -> None:
+    setattr(cluster.nodes[C2], field, value)
+    seen = await inspector.settled()
+    assert (alarms(seen), [check.nodes for check in seen.poll.skipped_checks]) == ([], [(C2,)])
+
+
+async def test_old_version_is_named(cluster: FakeCluster, inspector: Inspector) -> None:
+    cluster.nodes[C1].version = "2.3.1"
+    assert "3.0 or later" in str((await inspector.poll()).failure)
+
+
+@pytest.mark.parametrize(
+    ("path", "subcode"),
+    [
+        ("shards%2F", "copy-unreadable"),
+        ("56/_changes", "copy-unreadable"),
+        ("/_local/_dbs", "member-errors"),
+    ],
+)
+async def test_error_about_a_nodes_own_data_is_an_alarm(
+    cluster: FakeCluster, inspector: Inspector, path: str, subcode: str
+) -> None:
+    cluster.put(shard_map("quiz", {WHOLE: [C1, C2, C3, C4]}, shard_suffix=[*b".56"]))
+    cluster.nodes[C2].responses[path] = 500, {"error": "file_corruption", "reason": "bad checksum"}
+    seen = await inspector.settled()
+    assert alarms(seen) == [subcode]
+    assert (seen.finding.nodes, "bad checksum" in seen.finding.cause) == ((C2,), True)
+    cluster.nodes[C2].responses.clear()
+    await inspector.finds()
+
+
+async def test_failed_split_is_an_alarm(cluster: FakeCluster, inspector: Inspector) -> None:
+    cluster.nodes[C2].splits = [JOB | {"job_state": "failed", "state_info": {"reason": "enospc"}}]
+    seen = await inspector.finds("split-failed")
+    seen.expect("move-stuck/split-failed", C2, "quiz", "enospc", "/_reshard/jobs/001-a")
+
+
+async def test_full_disk_is_found_without_another_copy(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.put(shard_map("quiz", {WHOLE: [C2]}))
+    cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": {"file": 40_960}}
+    seen = await inspector.finds("write-failed", "idle-member")
+    seen.expect("space-short/write-failed", C2, "quiz", "disk space")
+    assert C2 not in requirements(seen, "data")[0].nodes
+
+
+async def test_copies_that_were_split_on_one_node_are_counted_but_never_confirmed(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.put(shard_map("quiz", {WHOLE: [C1, C2, C3], LOW: [C4], HIGH: [C4]}))
+    node = cluster.nodes[C4]
+    node.documents = {LOW: 0, HIGH: 2}
+    (await inspector.finds("catching-up")).expect("copies-missing/catching-up", C4, "5 documents")
+    node.documents[LOW] = 5
+    assert len((await inspector.finds()).poll.skipped_checks) == 1
+    node.status = "maintenance_mode"
+    await inspector.advises("split the remaining copies of quiz")
+    assert {stages(seen, C4)[CATCH_UP] for seen in await inspector.after_rounds()} == {"waiting"}
+    cluster.put(shard_map("quiz", dict.fromkeys((LOW, HIGH), (C1, C2, C3, C4)), _rev="3-a"))
+    await inspector.advises("wait")
+    node.documents.clear()
+    await inspector.advises("maintenance_mode to false")
+
+
+def test_node_with_part_of_a_range_is_not_compared() -> None:
+    placement = Placement(((LOW, (C2, C3)), (WHOLE, (C1,)), (HIGH, (C2, C4))))
+    assert comparable_ranges(placement) == {WHOLE: {C1: (WHOLE,), C2: (LOW, HIGH)}}
+
+
+@pytest.mark.parametrize("section", ["admins", "chttpd_auth"])
+async def test_omitted_setup_steps_are_notices(cluster: FakeCluster, section: str) -> None:
+    async with inspecting(cluster.address()) as inspector:
+        seen = await inspector.settled()
+    assert seen.diagnoses == ["setup-incomplete/system-database-missing"]
+    assert ("_users" in seen.finding.cause, seen.status.fine) == (True, True)
+    for name in ("_users", "_replicator"):
+        cluster.put(RECORDED["shard_map"] | {"_id": name})
+    cluster.nodes[C2].config[section] = {"secret": "confidential"}
+    async with inspecting(cluster.address()) as inspector:
+        seen = await inspector.settled()
+    assert seen.diagnoses == ["setup-incomplete/sessions-differ"]
+    assert (section in seen.finding.cause, "confidential" in repr(seen.poll)) == (True, False)

@@ -1,0 +1,69 @@
+"""States what the replies of a CouchDB cluster verify, and what they don't. This module does no I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from cluster.values.evidence import Evidence, Requirement
+from cluster.values.observed import SkippedCheck
+from tui.engines.couchdb.cluster_state import ClusterState
+from tui.engines.couchdb.copies import Readings, Shard
+from tui.engines.couchdb.phrases import describe_databases, ordered
+from tui.engines.couchdb.recovery import CatchUp
+from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
+from tui.engines.couchdb.shard_maps import to_ring_layout
+
+KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
+_ACTIVE_JOBS: Final = ("new", "running")
+_JOB_STATES: Final = (*_ACTIVE_JOBS, "completed", "stopped", "failed")
+
+
+def gather_evidence(
+    state: ClusterState, catch_ups: Sequence[CatchUp], faults: Mapping[Shard, Readings]
+) -> Evidence:
+    """Return the members, and the databases and operations that depend on them."""
+    failing = {node for copies in faults.values() for node in copies}
+    usable = ordered(state.members & state.connected - state.hung - {*state.in_maintenance, *failing})
+    requirements: list[Requirement] = []
+    for placement, databases in state.maps.databases_by_placement.items():
+        layout = to_ring_layout(placement)
+        for kind, is_system in (("data", False), ("system-data", True)):
+            if names := [name for name in databases if name.startswith("_") == is_system]:
+                subject = describe_databases(names)
+                requirements.append(Requirement(kind, subject, usable, 1, layout))
+                if layout.quorum > 1:  # Without a quorum, writes return 202 and reads can be stale.
+                    subject = f"the quorum of {subject}"
+                    requirements.append(Requirement(kind, subject, usable, layout.quorum, layout))
+    for name, reply in state.replies.items():
+        if names := [job.database for job in reply.splits if job.job_state in _ACTIVE_JOBS]:
+            subject = f"the shard split of {describe_databases({*names})} on {name}"
+            requirements.append(Requirement("operation", subject, (name,)))
+    for each in catch_ups:
+        if each.remaining and not each.blockers:
+            nodes = ordered({each.node, *state.maps.co_owners([each.node])})
+            subject = f"the catch-up of the copies on {each.node}"
+            requirements.append(Requirement("operation", subject, nodes, len(nodes)))
+    return Evidence(ordered(state.members), tuple(requirements))
+
+
+def find_unverified(state: ClusterState) -> Iterator[SkippedCheck]:
+    """Yield the parts of the replies that the adapter doesn't know, or can't draw conclusions from."""
+    for name, reply in state.replies.items():
+        yield from reply.skipped
+        if not KNOWN_VERSIONS.match(reply.version):
+            reason = f"masterless knows CouchDB 3.0 to 3.5, but not {reply.version!r}"
+            yield SkippedCheck("the meaning of the replies", reason, (name,))
+        if reply.status not in ("ok", MAINTENANCE, *OUT_OF_SERVICE):
+            reason = f"/_up reports the unknown status {reply.status!r}"
+            yield SkippedCheck("the node's state", reason, (name,))
+        for unknown in sorted({job.job_state for job in reply.splits}.difference(_JOB_STATES)):
+            reason = f"a job has the unknown state {unknown!r}"
+            yield SkippedCheck("the shard splits", reason, (name,))
+    if uneven := {name for names in state.maps.unevenly_split.values() for name in names}:
+        reason = "a shard is split on only some nodes, so only document counts are compared"
+        yield SkippedCheck(f"the copies of {describe_databases(uneven)}", reason)
+    if state.is_split:
+        reason = "the nodes are connected to different copies"
+        yield SkippedCheck("the effect of another failure", reason)
