@@ -8,7 +8,7 @@ from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
-from itertools import count
+from itertools import combinations, count
 from pathlib import Path
 from random import Random
 from typing import Any, ClassVar, Final
@@ -159,6 +159,10 @@ class Drill(System):
 
     def is_whole(self) -> bool:
         if not self._are_all_connected():
+            # Before version 3.3, a node reconnects only if a request names its peer.
+            for node, peer in combinations(self.rig.nodes, 2):
+                with suppress(RigError):
+                    self._call(node, "GET", f"/_node/{self.name(peer)}/_system")
             return False
         for database in ("_users", "_replicator", "ledger"):
             maps = [self._call(n, "GET", f"{LOCAL}/_dbs/{database}") for n in self.rig.nodes]

@@ -144,11 +144,12 @@ def _find_renamed_node(state: ClusterState) -> tuple[NodeId, NodeId] | None:
 
 
 def _step_to_reconnect(state: ClusterState) -> Step | None:
-    if not state.is_split:
+    if (name := next(filter(state.disconnected_peers, state.replies), None)) is None:
         return None
     text = (
-        "create no database until the nodes reconnect, which they try every 37 seconds; check that "
-        "they reach each other's port 4369 and distribution port, and have the same cookie in vm.args"
+        "check that the nodes reach each other's port 4369 and distribution port, and have the same "
+        f"cookie in vm.args; GET /_node/{state.disconnected_peers(name)[0]}/_system on {name} "
+        "retries at once; create no database until they reconnect"
     )
     return Step(text, "check the nodes' ports and cookies", (*_SHORTAGES[:2], "not-connected"))
 

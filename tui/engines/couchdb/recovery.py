@@ -178,6 +178,9 @@ def _absence_stage(state: ClusterState, name: NodeId) -> RecoveryStage | None:
     # A node on the larger side of a split has not failed, although it also lacks peers.
     missing = len(state.disconnected_peers(name))
     if missing and 2 * missing >= len(state.members & state.connected):
+        if state.replies[name].version.startswith(("3.0.", "3.1.", "3.2.")):
+            detail = f"Before version 3.3, CouchDB doesn't try to reconnect to {name}."
+            return RecoveryStage(name, RECONNECT, "manual", detail)
         detail = f"By default, CouchDB tries to reconnect to {name} every 37 seconds."
         return RecoveryStage(name, RECONNECT, "running", detail)
     return None

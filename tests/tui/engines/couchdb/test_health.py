@@ -74,12 +74,17 @@ async def test_paused_node_is_reported_while_its_peers_are_connected(
     await inspector.finds()
 
 
-async def test_split_is_judged_for_each_side(cluster: FakeCluster, inspector: Inspector) -> None:
+@pytest.mark.parametrize(("version", "state"), [("3.3.1", "running"), ("3.2.2", "manual")])
+async def test_split_is_judged_for_each_side(
+    cluster: FakeCluster, inspector: Inspector, version: str, state: str
+) -> None:
+    for node in cluster.nodes.values():
+        node.version = version
     await inspector.settled()
     cluster.split(C4)
     seen = await inspector.finds("no-live-copy", "not-connected")
     assert seen.finding.impact == f"Requests fail on {C4} for 25% of database quiz"
-    assert (stages(seen, C4)[RECONNECT], stages(seen, C1)) == ("running", {})
+    assert (stages(seen, C4)[RECONNECT], stages(seen, C1)) == (state, {})
 
 
 @pytest.mark.parametrize("suffix", [[46, 49], [46, 50]], ids=["same-second", "later"])
