@@ -164,12 +164,20 @@ class CouchNode:
         the whole node does.
         """
         self._endpoint.extend_timeout(2 * (REQUEST_TIMEOUT_S + PROBE_TIMEOUT_S))
+        task = asyncio.ensure_future(request)
         try:
-            return await asyncio.wait_for(request, REQUEST_TIMEOUT_S)
-        except TimeoutError:
-            probe = self._http.request(self._address, "/_up", anonymous=True)
-            await asyncio.wait_for(probe, PROBE_TIMEOUT_S)
-            raise LoginTimeoutError(self._address) from None
+            await asyncio.wait([task], timeout=REQUEST_TIMEOUT_S)
+            if not task.done():
+                probe = self._http.request(self._address, "/_up", anonymous=True)
+                await asyncio.wait_for(probe, PROBE_TIMEOUT_S)
+                # A node that has just resumed answers both requests.
+                await asyncio.wait([task], timeout=PROBE_TIMEOUT_S)
+            if not task.done():
+                raise LoginTimeoutError(self._address)
+            return task.result()
+        finally:
+            task.cancel()
+            await asyncio.gather(task, return_exceptions=True)
 
     async def _try(self, subject: str, name: NodeId, update: Awaitable[None]) -> None:
         """Run an update without which the node can still be judged, and record its failure."""

@@ -6,7 +6,7 @@ import pytest
 
 from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step
-from tui.engines.couchdb import health
+from tui.engines.couchdb import client, health
 
 pytestmark = pytest.mark.slow
 
@@ -79,6 +79,21 @@ async def test_node_whose_logins_wait_for_paused_nodes_is_not_blamed(cluster: Fa
         seen = await inspector.finds("below-quorum", "member-hung", "logins-hang")
     assert {name for finding in seen.poll.findings for name in finding.nodes} == {C2, C3}
     assert C1 not in next_step(seen)
+
+
+async def test_node_that_resumes_during_the_probe_has_no_error(
+    cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await inspector.settled()
+    monkeypatch.setattr(client, "REQUEST_TIMEOUT_S", 0.2)
+    monkeypatch.setattr(client, "PROBE_TIMEOUT_S", 30.0)
+    node = cluster.nodes[C4]
+    node.running.clear()
+    node.requests.clear()
+    await inspector.until(lambda _: len(node.requests) == 2)
+    node.running.set()
+    seen = await inspector.until(lambda seen: C4 in {*seen.poll.rows, *seen.poll.failures})
+    assert seen.poll.failures == {}
 
 
 @pytest.mark.usefixtures("short_timeouts")
