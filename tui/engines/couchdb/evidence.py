@@ -64,6 +64,3 @@ def find_unverified(state: ClusterState) -> Iterator[SkippedCheck]:
     if uneven := {name for names in state.maps.unevenly_split.values() for name in names}:
         reason = "a shard is split on only some nodes, so only document counts are compared"
         yield SkippedCheck(f"the copies of {describe_databases(uneven)}", reason)
-    if state.is_split:
-        reason = "the nodes are connected to different copies"
-        yield SkippedCheck("the effect of another failure", reason)
