@@ -49,7 +49,7 @@ def choose_step(
     """Return the next action, or None if no node or copy needs one."""
     return (
         _step_to_stop_divergence(state)
-        or _restore_nodes(state, catch_ups)
+        or _restore_nodes(state, catch_ups, has_faults=bool(faults))
         or _step_to_reconnect(state)
         or _step_to_repair_disks(faults)
         or _step_to_fix_shard_map(state)
@@ -102,7 +102,9 @@ def _step_to_stop_divergence(state: ClusterState) -> Step | None:
     return Step(text, short, ("created-twice",))
 
 
-def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | None:
+def _restore_nodes(
+    state: ClusterState, catch_ups: Sequence[CatchUp], *, has_faults: bool
+) -> Step | None:
     if hung := ordered(state.hung & state.members):
         short = f"resume or restart {name_or_count(hung)}"
         subcodes = (*_SHORTAGES[:2], "member-hung")
@@ -130,7 +132,7 @@ def _restore_nodes(state: ClusterState, catch_ups: Sequence[CatchUp]) -> Step | 
         data = "its data directory, which holds"
         data = data if len(down) == 1 else "their data directories, which hold"
         return Step(f"{start} with {data} the only copies", short, _SHORTAGES, start)
-    if len(down) > 1 or not is_certain:
+    if len(down) > 1 or has_faults or not is_certain:
         return Step(start, short, _SHORTAGES)
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 

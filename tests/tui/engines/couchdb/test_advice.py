@@ -48,6 +48,14 @@ async def test_name_that_owns_nothing_can_be_deleted(
     assert ("_nodes" in next_step(seen)) != has_conflict
 
 
+async def test_replacement_is_not_offered_while_another_copy_is_unreadable(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    cluster.nodes[C2].responses["shards%2F"] = 500, {"error": "file_corruption"}
+    await cluster.kill(C4)
+    assert next_step(await inspector.finds("copy-unreadable", "copies-down")) == f"start {C4}"
+
+
 async def test_renamed_node_gets_its_old_name_back(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
