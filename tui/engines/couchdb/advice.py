@@ -120,7 +120,9 @@ def _restore_nodes(
         return Step(text, f"start {name_or_count(down)}, or delete it from _nodes", _SHORTAGES)
     if is_certain and (renamed := _find_renamed_node(state)):
         old, new = renamed
-        text = f"start {old}; if {new} is the same node under a new name, restore -name in its vm.args"
+        text = (
+            f"start {old}; if {new} is the same node under a new name, restore -name in its vm.args"
+        )
         return Step(text, f"start {old}", _SHORTAGES)
     start, short = f"start {joined(down)}", f"start the {len(down)} dead nodes"
     short = start if len(down) == 1 else short
@@ -170,7 +172,9 @@ def _step_to_repair_disks(faults: Mapping[Shard, Readings]) -> Step | None:
 def _step_to_prevent_join(state: ClusterState) -> Step | None:
     for name in state.outsiders:
         if databases := state.databases_hidden_by(name):
-            text = f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
+            text = (
+                f"don't add {name} to _nodes while it has its own {describe_databases(databases)}"
+            )
             return Step(f"{text}; follow {_JOIN}", f"don't add {name}", ("same-name",))
     return None
 
@@ -187,7 +191,9 @@ def _step_to_join(state: ClusterState) -> Step | None:
     elif len(replies) > 1:
         reason = "check one node at a time before you add it, because their databases can conflict"
     else:
-        return Step(f"add the node to _nodes, or {text}", "add the node to _nodes", ("not-a-member",))
+        return Step(
+            f"add the node to _nodes, or {text}", "add the node to _nodes", ("not-a-member",)
+        )
     return Step(f"{text}; {reason}", text, ("not-a-member",))
 
 

@@ -315,25 +315,32 @@ async def read_copy(http: HttpClient, address: Address, shard: Shard) -> Replica
     return ReplicaState(info.uuid, documents, info.update_seq, is_cut_off=info.is_cut_off)
 
 
-async def read_checkpoints(
+async def read_last_change(
     http: HttpClient, address: Address, shard: Shard, copy: ReplicaState
 ) -> ReplicaState:
-    """Read a replica's checkpoints and the sequence number of its last change, and return `copy`
-    with these values added.
-
-    Raises PollError on failure.
+    """Return `copy` with the sequence number of its last change, or with the error that the node
+    reports for it. Raises PollError on any other failure.
     """
     if not copy.uuid:
         return copy
-    path = _shard_path(shard)
+    path = f"{_shard_path(shard)}/_changes?descending=true&limit=1"
     try:
-        changes = await http.get_json(address, f"{path}/_changes?descending=true&limit=1", Changes)
-        checkpoints = await http.get_json(address, path + _CHECKPOINTS, Checkpoints)
+        changes = await http.get_json(address, path, Changes)
     except PollError as error:
         if error.kind != "not-ready":
             raise
         return ReplicaState(error=error.detail)
-    return copy._replace(
-        last_change=max((change.seq for change in changes.results), default=0),
-        received=checkpoints.received_seq_by_source(copy.uuid),
-    )
+    return copy._replace(last_change=max((change.seq for change in changes.results), default=0))
+
+
+async def read_checkpoints(
+    http: HttpClient, address: Address, shard: Shard, copy: ReplicaState
+) -> ReplicaState:
+    """Return the result of `read_last_change` with the replica's checkpoints added. Raises
+    PollError on failure.
+    """
+    copy = await read_last_change(http, address, shard, copy)
+    if not copy.uuid:
+        return copy
+    checkpoints = await http.get_json(address, _shard_path(shard) + _CHECKPOINTS, Checkpoints)
+    return copy._replace(received=checkpoints.received_seq_by_source(copy.uuid))

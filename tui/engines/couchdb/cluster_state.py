@@ -56,7 +56,9 @@ class ClusterState:
         self.idle_members = sorted(self.members - self.maps.copy_counts.keys(), key=natural_order)
         """The members that own no range."""
         self.down = tuple(sorted(self.members - self.connected - self.hung, key=natural_order))
-        self.stopped = frozenset(n for n in self.down if n in errors and errors[n].kind == "refused")
+        self.stopped = frozenset(
+            n for n in self.down if n in errors and errors[n].kind == "refused"
+        )
         """The nodes in `down` whose HTTP port is closed. The others might only be cut off."""
         self.in_maintenance = tuple(n for n, r in self.replies.items() if r.status == MAINTENANCE)
         self._complete = {n: reply.maps for n, reply in self.replies.items() if reply.maps.complete}
@@ -78,7 +80,10 @@ class ClusterState:
     @cached_property
     def databases_created_twice(self) -> list[str]:
         """The databases that were created separately on disconnected nodes."""
-        if not self.is_split and len({r.membership.cluster_nodes for r in self.replies.values()}) < 2:
+        if (
+            not self.is_split
+            and len({r.membership.cluster_nodes for r in self.replies.values()}) < 2
+        ):
             return []
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from itertools import islice
 from typing import Final
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
-from tui.engines.couchdb.client import read_checkpoints, read_copy
+from tui.engines.couchdb.client import read_checkpoints, read_copy, read_last_change
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ROUND_RANGES, Plan, ReplicaState, ReplicaTracker, Shard
 from tui.engines.errors import PollError
@@ -17,11 +17,15 @@ from tui.engines.http import HttpClient
 
 COPY_TIMEOUT_S: Final = 10.0
 """Seconds after which a node's remaining copies are left out of a round."""
+FIRST_ROUND_REQUESTS: Final = 2
+"""Concurrent requests to each node in the first round, for which a one-shot command waits."""
+
+Reader = Callable[[NodeId, Shard], Awaitable[ReplicaState]]
 
 
 class ReplicaReader:
-    """A reader that runs the polling rounds that a `CopyTracker` plans. It sends one request at a
-    time to each node.
+    """A reader that runs the polling rounds that a `ReplicaTracker` plans. After the first round,
+    it sends one request at a time to each node.
     """
 
     def __init__(self, http: HttpClient, tracker: ReplicaTracker) -> None:
@@ -54,10 +58,15 @@ class ReplicaReader:
         slow: set[NodeId] = set()
         incomplete: set[Shard] = set()
 
-        async def read_all(
-            node: NodeId, shards: Plan, read: Callable[[NodeId, Shard], Awaitable[ReplicaState]]
-        ) -> None:
-            for shard in [shard for shard, owners in shards.items() if node in owners]:
+        async def read_all(shards: Plan, read: Reader) -> None:
+            queues = {
+                n: iter([s for s, owners in shards.items() if n in owners]) for n in addresses
+            }
+            workers = [*queues.items()] * (1 if self._tracker.rounds else FIRST_ROUND_REQUESTS)
+            await asyncio.gather(*(read_queue(node, queue, read) for node, queue in workers))
+
+        async def read_queue(node: NodeId, queue: Iterator[Shard], read: Reader) -> None:
+            for shard in queue:
                 try:
                     if node not in slow:
                         async with asyncio.timeout(COPY_TIMEOUT_S):
@@ -77,14 +86,14 @@ class ReplicaReader:
             return first._replace(documents=sum(part.documents for part in parts))
 
         def checkpoints(node: NodeId, shard: Shard) -> Awaitable[ReplicaState]:
-            file = shard._replace(range=plan[shard][node][0])
-            return read_checkpoints(self._http, addresses[node], file, readings[shard][node])
+            return read_checkpoints(self._http, addresses[node], shard, readings[shard][node])
 
         async def errors(node: NodeId, shard: Shard) -> ReplicaState:
-            copy = await checkpoints(node, shard)
-            return copy if copy.error else readings[shard][node]
+            file, copy = shard._replace(range=plan[shard][node][0]), readings[shard][node]
+            result = await read_last_change(self._http, addresses[node], file, copy)
+            return result if result.error else copy
 
-        await asyncio.gather(*(read_all(node, plan, counts) for node in addresses))
+        await read_all(plan, counts)
         changed = {
             shard: {node: plan[shard][node] for node in copies}
             for shard, copies in readings.items()
@@ -92,12 +101,12 @@ class ReplicaReader:
             and all(parts == (shard.range,) for parts in plan[shard].values())
             and self._tracker.needs_checkpoints(shard, copies)
         }
-        await asyncio.gather(*(read_all(node, changed, checkpoints) for node in addresses))
+        await read_all(changed, checkpoints)
         # The counts come from a file's header, so damage behind it needs a request of its own.
         sample = islice(plan, 0 if self._tracker.rounds else ROUND_RANGES)
         suspects = {*sample, *self._tracker.faults}.difference(changed, incomplete)
         probed = {shard: owners for shard, owners in plan.items() if shard in suspects}
-        await asyncio.gather(*(read_all(node, probed, errors) for node in addresses))
+        await read_all(probed, errors)
         complete = {shard: copies for shard, copies in readings.items() if shard not in incomplete}
         self._tracker.record_round(plan, complete, clock.now())
         if plan:

@@ -25,7 +25,9 @@ def gather_evidence(
 ) -> Evidence:
     """Return the members, and the databases and operations that depend on them."""
     failing = {node for copies in faults.values() for node in copies}
-    usable = ordered(state.members & state.connected - state.hung - {*state.in_maintenance, *failing})
+    usable = ordered(
+        state.members & state.connected - state.hung - {*state.in_maintenance, *failing}
+    )
     requirements: list[Requirement] = []
     for placement, databases in state.maps.databases_by_placement.items():
         layout = to_ring_layout(placement)

@@ -313,7 +313,9 @@ def _check_hung_nodes(state: ClusterState) -> Iterator[CandidateFinding]:
 
 def _check_node_errors(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report the running members that answer with errors, or whose logins hang."""
-    failing = {n: e for n, e in state.errors.items() if e.kind == "not-ready" and n in state.members}
+    failing = {
+        n: e for n, e in state.errors.items() if e.kind == "not-ready" and n in state.members
+    }
     if waiting := ordered(n for n, e in failing.items() if isinstance(e, LoginTimeoutError)):
         # These nodes are victims, so the finding doesn't list them as its cause.
         finding = Finding(

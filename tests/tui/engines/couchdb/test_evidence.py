@@ -32,7 +32,9 @@ async def test_each_database_needs_a_quorum_of_usable_copies(
     seen = await inspector.settled()
     assert seen.poll.evidence is not None
     assert seen.poll.evidence.members == (C1, C2, C3, C4)
-    assert [(r.nodes, r.needed) for r in requirements(seen, "data")] == [((C1, C2), n) for n in (1, 2)]
+    assert [(r.nodes, r.needed) for r in requirements(seen, "data")] == [
+        ((C1, C2), n) for n in (1, 2)
+    ]
     (users,) = requirements(seen, "system-data")
     assert users.ring is not None
     assert ("_users" in users.subject, users.needed, users.ring.members) == (True, 1, (C1,))
