@@ -149,6 +149,11 @@ class FakeCluster:
             return 401, {"error": "unauthorized", "reason": "You are not a server admin."}
         if path == "/_membership":
             return 200, {"all_nodes": sorted(node.connected), "cluster_nodes": sorted(node.members)}
+        return self._respond_locally(node, request, path)
+
+    def _respond_locally(
+        self, node: FakeNode, request: web.BaseRequest, path: str
+    ) -> tuple[int, object]:
         match path.removeprefix("/_node/_local").split("/")[1:]:
             case []:
                 return 200, {"name": node.name}
