@@ -125,9 +125,9 @@ def main() -> int:
     system = drill(Rig(drill.node_count, drill.disk_mb), server)
     forms: Sequence[Sequence[str] | None] = SHORT_FORM if args.short else [None] * len(args.seeds)
     if args.faults:
-        forms = [() if text == "none" else text.split(",") for text in args.faults]
+        forms = chosen = [() if text == "none" else text.split(",") for text in args.faults]
         known = (*KINDS, *system.switches())
-        if any(len(kinds) > 2 or not set(kinds) <= set(known) for kinds in forms):
+        if any(len(kinds) > 2 or not set(kinds) <= set(known) for kinds in chosen):
             parser.error(f"--faults takes none, or one or two of {', '.join(known)}")
     if len(args.seeds) < len(forms):
         parser.error(f"--seeds must give at least {len(forms)} seeds, one for each round")

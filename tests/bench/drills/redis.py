@@ -184,7 +184,8 @@ class Drill(System):
         return self.rig.run(client, stdin="\n".join(commands) + "\n", timeout_s=timeout_s)
 
     def _info(self, node: int) -> dict[str, str]:
-        return dict(line.partition(":")[::2] for line in self._say(node, "INFO").splitlines())
+        fields = (line.partition(":") for line in self._say(node, "INFO").splitlines())
+        return {name: value for name, _, value in fields}
 
     def _table(self, node: int) -> list[list[str]]:
         return [line.split() for line in self._say(node, "CLUSTER", "NODES").splitlines()]

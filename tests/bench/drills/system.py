@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, ClassVar, NamedTuple
 
 from tests.bench.drills.faults import Fault
@@ -27,7 +28,8 @@ class Request(NamedTuple):
     """The client's error message, or an empty string if the request succeeded."""
 
 
-class Switch(NamedTuple):
+@dataclass(frozen=True)
+class Switch:
     """One of the system's own settings or commands that takes a node out of normal service."""
 
     turn_on: Callable[[int], object]

@@ -357,7 +357,7 @@ async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() 
         master.lists["CLUSTER LINKS"] = [link, [*link[:5], "r", "send-buffer-allocated", 48]]
         source = ExternalClusterSource(f"redis://127.0.0.1:{master.port}")
         view, deadline = ClusterView(), monotonic() + 30
-        lag, successor = "", ""
+        lag = successor = backlog = ""
         while lag != "3.5 MB" or "3.5 MB" not in successor:
             assert monotonic() < deadline, (lag, successor)
             view = fold(view, await source.look())  # The metrics are reported once per second.

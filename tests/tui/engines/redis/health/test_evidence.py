@@ -54,7 +54,7 @@ async def test_only_a_whole_shard_or_two_masters_are_fatal(monkeypatch: pytest.M
 
 
 NEVER_SYNCED = {"master_link_status": "down", "master_link_down_since_seconds": "-1"}
-WEAKNESSES = {
+WEAKNESSES: dict[str, tuple[Change, set[int]]] = {
     "nofailover": (view(7804, "myself,slave", "myself,slave,nofailover"), {7801}),
     "never synced": (info(7804, **NEVER_SYNCED), {7801}),
     "too few votes": (view(7804, "@17802 master", "@17802 master,fail?"), {7801}),
@@ -79,7 +79,7 @@ async def test_nodes_that_must_not_stop(monkeypatch: pytest.MonkeyPatch, case: s
     assert {port for port in range(7801, 7807) if fails_without(poll, port)} == needed
 
 
-UNKNOWN = {
+UNKNOWN: dict[str, Change] = {
     "flag": view(7804, "myself,slave", "myself,slave,draining"),
     "link state": view(7804, " 2 connected", " 2 throttled"),
     "slot": view(7804, "5461-10922", "5461-10922 [7-?-x]"),
