@@ -16,6 +16,7 @@ from tests.bench.drills.rig import MISSING, ROOT, is_supported, until
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 ROUNDS = {
+    "cassandra": ("disablegossip,link",),
     "rabbitmq": ("memory-alarm",),
     "redis": ("kill", "maxmemory,link"),
     "etcd": ("kill,kill", "split"),

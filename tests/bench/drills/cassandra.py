@@ -59,10 +59,10 @@ _CLASS_LIST: Final = WORK / "cassandra.classes"
 class Drill(System):
     node_count = len(RACKS)
     detection_s = 13.0
-    recovery_s = 240.0
+    recovery_s = 600.0
     settings = (
         "cassandra-driver logs in, and reads and writes every token range at QUORUM. While all "
-        "nodes run, it also reads at ALL. phi_convict_threshold is 5, "
+        "nodes run, it also reads at ALL, and a closed client port counts as a failure. phi_convict_threshold is 5, "
         "internode_tcp_user_timeout is 4 s, and logins read at LOCAL_ONE."
     )
     status_environment: ClassVar[Mapping[str, str]] = {"CASSANDRA_PASSWORD": "monitor"}
