@@ -10,7 +10,7 @@ import json
 import logging
 from bisect import bisect_left
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from importlib import import_module
 from pathlib import Path
 from typing import Any, ClassVar, Final
@@ -117,7 +117,8 @@ class Drill(System):
             classes = _CLASS_LIST.read_text().splitlines(keepends=True)[:-1]  # The last is partial.
             (WORK / "classes").write_text("".join(classes))
             dump = ("-Xshare:dump", f"-XX:SharedClassListFile={WORK / 'classes'}")
-            self.rig.run([*self._java(), *dump, "-cp", f"{self._jars}/*"], timeout_s=400)
+            with suppress(RigError):  # The nodes also start without the archive.
+                self.rig.run([*self._java(), *dump, "-cp", f"{self._jars}/*"])
 
     def start(self, node: int) -> None:
         # A node with data skips the check for another node at its address, which takes seconds.
