@@ -60,6 +60,8 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """Whether polling makes the nodes send to each other. If so, the adapter subtracts the most
     that it can have caused, and the reported traffic is a lower bound.
     """
+    traffic_includes_polls: bool = False
+    """Whether the reported traffic includes messages that polling causes, in an unknown amount."""
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

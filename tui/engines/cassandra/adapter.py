@@ -73,6 +73,9 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
     def __init__(self, addresses: list[Address], access: Access) -> None:
         super().__init__(addresses)
         self.terms = TERMS._replace(tls=access.tls is not None)
+        if access.user and (traits := self.info.traits):
+            # The tables are local, but a node reads the role's permissions from their replicas.
+            self.info = replace(self.info, traits=replace(traits, traffic_includes_polls=True))
         self._access = access
         self._names = NodeNames()
         self._estimator = LivenessEstimator()

@@ -60,13 +60,14 @@ def paint_links_panel(
     rates = [link.messages_per_s for link in links if link.messages_per_s >= 0]
     status = [f"{short_number(sum(rates))} {messages}/s"] if rates else []
     hidden = len(links) - len(shown)
-    is_lower_bound = traits_of(scene.view.nodes).polls_cause_traffic
+    traits = traits_of(scene.view.nodes)
+    subtitle = "includes polling" if traits.traffic_includes_polls else "between nodes"
     inner = paint_panel(
         frame,
         box,
         "Messages",
         tab=tab,
-        subtitle="at least, without polling" if is_lower_bound else "between nodes",
+        subtitle="at least, without polling" if traits.polls_cause_traffic else subtitle,
         status=[f"{size(queued)} queued"] if queued else status,
         status_role="warn" if queued else "accent",
         legend=[[(counted(hidden, "more link"), "muted")]] if hidden else [],

@@ -21,7 +21,7 @@ from tests.tui.engines.cassandra.scenarios import N1, N2, N3, N4, N5, N6, N7, N8
 from tests.tui.engines.redis.servers import free_port
 from tests.tui.engines.scenario import Observation, reschedule
 from tui.cli.text.status_report import status
-from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter
+from tui.engines.cassandra.adapter import HINT_DELAY_US, CassandraAdapter, open_engine
 from tui.engines.cassandra.connection import Access
 from tui.engines.cassandra.replies import ALLOWED, parse_names
 from tui.sources.polled import read_cluster
@@ -48,6 +48,13 @@ async def test_one_address_reveals_a_healthy_cluster(case: str) -> None:
     assert len(seen.poll.rows) == 4
     assert {ring.names for ring in seen.view.observed.rings} == {("shop",), ("system_auth",)}
     assert all(len(row.traffic) == 3 for row in seen.poll.rows.values())
+
+
+async def test_traffic_is_labelled_if_a_login_adds_to_it() -> None:
+    assert "includes polling" in "".join((await scenarios.recorded.last("healthy")).home(120))
+    traits = open_engine("cassandra", "127.0.0.1", None).info.traits
+    assert traits is not None
+    assert not traits.traffic_includes_polls
 
 
 async def test_dead_node_still_owns_tokens() -> None:
