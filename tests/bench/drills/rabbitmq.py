@@ -83,6 +83,7 @@ class Drill(System):
 
         for name, text in ((_COOKIE_FILE.name, _COOKIE), ("plugins", "[]."), ("env", "")):
             (WORK / name).write_text(text)
+        (WORK / "no-plugins").mkdir(exist_ok=True)
         (WORK / "rabbitmq.conf").write_text(_CONFIGURATION)
         _COOKIE_FILE.chmod(0o600)
         for node in self.rig.nodes:
@@ -114,6 +115,7 @@ class Drill(System):
             "CONFIG_FILE": f"{WORK}/rabbitmq.conf",
             "CONF_ENV_FILE": f"{WORK}/env",
             "ENABLED_PLUGINS_FILE": f"{WORK}/plugins",
+            "PLUGINS_DIR": f"{WORK}/no-plugins",  # A broker would otherwise load them to boot.
             "MNESIA_BASE": str(self.rig.disk(node)),
             "LOG_BASE": str(self.rig.home(node)),
             "LOGS": "-",
@@ -178,7 +180,7 @@ class Drill(System):
         for fault in faults:
             if fault.kind == "empty-disk" and fault.nodes[0] in self.rig.running():
                 with suppress(RigError):  # The broker might exit or hang, which `status` must show.
-                    self._await_boot(fault.nodes[0], 40)
+                    self._await_boot(fault.nodes[0], 25)
         kinds = {fault.kind for fault in faults}
         if kinds & {"pause", "link", "split"} and "kill" not in kinds:
             sleep(5)
