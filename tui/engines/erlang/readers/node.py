@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from math import inf
 from typing import Final
 
 from cluster.values.members import NodeId
@@ -49,6 +50,10 @@ PROCESSES_EVERY_S: Final = 4.0
 PROCESSES_WITHIN_S: Final = 10.0
 """Timeout for scanning a node's processes, in seconds. A busy node with a million processes took 4
 seconds.
+"""
+TREES_WAIT_S: Final = 3.0
+"""Seconds that the first scan counts as running while it reads the supervision trees. No check
+needs them, so a slow read must not leave the verdict unverified.
 """
 PROCESSES_RETRY_S: Final = 600.0
 COUNTED_MAX: Final = 1_000
@@ -101,6 +106,7 @@ class NodeReader:
         self._scanned_count = 0
         """Number of processes that the scans have covered."""
         self._scanned = False
+        self._wait_for_trees_until = inf
         self._scan_interval_s = PROCESSES_EVERY_S
 
     def record_check(self, subject: str, is_done: bool, reason: str = _NO_RESULT) -> None:
@@ -112,7 +118,8 @@ class NodeReader:
 
     @property
     def is_first_scan_running(self) -> bool:
-        return not self._scanned and self._scan_task is not None and not self._scan_task.done()
+        is_running = self._scan_task is not None and not self._scan_task.done()
+        return is_running and not self._scanned and self._clock() < self._wait_for_trees_until
 
     def start_process_scan(self) -> None:
         """Start a scan of the node's processes in the background, if one is due."""
@@ -150,6 +157,7 @@ class NodeReader:
             self._scan_interval_s = min(4 * self._scan_interval_s, PROCESSES_RETRY_S)
             self._due["processes"] = self._clock() + self._scan_interval_s
             return
+        self._wait_for_trees_until = self._clock() + TREES_WAIT_S
         try:
             if self.is_due("trees", SLOW_POLL_EVERY_S):
                 trees = await self._trees.read(

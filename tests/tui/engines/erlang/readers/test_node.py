@@ -1,0 +1,29 @@
+"""Tests of how long a one-shot command waits for the first scan of a node."""
+
+import asyncio
+
+from cluster.values.members import NodeId
+from tui.engines.erlang.node_details import ErlangAnswers
+from tui.engines.erlang.readers.applications import SupervisionTreeReader
+from tui.engines.erlang.readers.node import TREES_WAIT_S, NodeReader
+from tui.engines.erlang.rpc.calls import NO_ANSWER
+
+
+async def test_slow_supervision_trees_are_awaited_only_briefly(monkeypatch):
+    now, is_reading_trees = 0.0, asyncio.Event()
+
+    async def call(requests, _within_s=0):
+        return [NO_ANSWER] * len(requests)
+
+    async def read_forever(*_arguments):
+        is_reading_trees.set()
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(SupervisionTreeReader, "read", read_forever)
+    reader = NodeReader(NodeId("a@h"), ErlangAnswers(), call, lambda: now)
+    reader.start_process_scan()
+    await is_reading_trees.wait()
+    assert reader.is_first_scan_running
+    now = TREES_WAIT_S
+    assert not reader.is_first_scan_running
+    await reader.stop_process_scan()
