@@ -83,7 +83,6 @@ class Drill(System):
 
         for name, text in ((_COOKIE_FILE.name, _COOKIE), ("plugins", "[]."), ("env", "")):
             (WORK / name).write_text(text)
-        (WORK / "no-plugins").mkdir(exist_ok=True)
         (WORK / "rabbitmq.conf").write_text(_CONFIGURATION)
         _COOKIE_FILE.chmod(0o600)
         for node in self.rig.nodes:
@@ -115,7 +114,6 @@ class Drill(System):
             "CONFIG_FILE": f"{WORK}/rabbitmq.conf",
             "CONF_ENV_FILE": f"{WORK}/env",
             "ENABLED_PLUGINS_FILE": f"{WORK}/plugins",
-            "PLUGINS_DIR": f"{WORK}/no-plugins",  # A broker would otherwise load them to boot.
             "MNESIA_BASE": str(self.rig.disk(node)),
             "LOG_BASE": str(self.rig.home(node)),
             "LOGS": "-",
