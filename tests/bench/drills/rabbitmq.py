@@ -34,15 +34,17 @@ _MIRROR: Final = (
     'rabbit_policy:set(<<"/">>, <<"ha">>, <<"^mirrored$">>, [{<<"ha-mode">>, <<"all">>}, '
     '{<<"ha-sync-mode">>, <<"automatic">>}], 0, <<"queues">>, <<"drill">>)'
 )
-_IS_WHOLE: Final = """
-    Local = fun(Name) -> lists:member(element(2, hd(ets:lookup(ra_state, Name))), [leader, follower]) end,
+_DEFECTS: Final = """
+    Runs = fun(Name) -> [] /= [R || R <- ets:lookup(ra_state, Name), lists:member(element(2, R), [leader, follower])] end,
+    Groups = ['%2F_orders', rabbit_stream_coordinator | [rabbitmq_metadata || whereis(mnesia_sup) == undefined]],
     Mirrors = [length(element(9, Q)) || Q <- rabbit_amqqueue:list(), element(11, Q) /= undefined],
-    rabbit:is_running() andalso length(nodes()) == 2 andalso rabbit_alarm:get_alarms() == []
-    andalso length(rabbit_nodes:all_running()) == 3 andalso rabbit_node_monitor:partitions() == []
-    andalso lists:all(Local, ['%2F_orders', rabbit_stream_coordinator])
-    andalso lists:all(Local, [rabbitmq_metadata || whereis(mnesia_sup) == undefined])
-    andalso length(supervisor:which_children(osiris_server_sup)) == 1 andalso Mirrors -- [2] == []
+    [Name || {Name, false} <- [
+        {broker, rabbit:is_running()}, {links, length(nodes()) == 2}, {alarms, rabbit_alarm:get_alarms() == []},
+        {members, length(rabbit_nodes:all_running()) == 3}, {partitions, rabbit_node_monitor:partitions() == []},
+        {stream, length(supervisor:which_children(osiris_server_sup)) == 1}, {mirrors, Mirrors -- [2] == []}
+        | [{Group, Runs(Group)} || Group <- Groups]]]
 """
+"""An expression that lists the parts of the cluster that are incomplete according to one broker."""
 
 
 class Drill(System):
@@ -171,7 +173,7 @@ class Drill(System):
         }
 
     def is_whole(self) -> bool:
-        return all(self._evaluate(node, _IS_WHOLE, 20) == "true" for node in self.rig.nodes)
+        return not self._defects()
 
     def await_detection(self, faults: Sequence[Fault]) -> None:
         """Wait for the boot on an empty disk, or for the ticks that reveal a silent peer."""
@@ -196,12 +198,24 @@ class Drill(System):
             in_parallel(self._await_boot, self.rig.nodes)
             until(self.is_whole, "the brokers", 45)
         except RigError as error:
-            raise BeyondRepairError(f"RabbitMQ didn't recover: {error}") from None
+            raise BeyondRepairError(
+                f"RabbitMQ didn't recover: {self._defects() or error}"
+            ) from None
 
     def blamed(self, reason: Json) -> list[str]:
         """Count every node that a finding names, unless the finding describes a partition."""
         is_partition = reason["subcode"] in ("rabbitmq-partitioned", "pair-not-connected")
         return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)
+
+    def _defects(self) -> str:
+        """Describe the first broker that sees an incomplete cluster, or return an empty string."""
+        for node in self.rig.nodes:
+            try:
+                if (parts := self._evaluate(node, _DEFECTS, 20)) != "[]":
+                    return f"n{node}: {parts}"
+            except RigError as error:
+                return str(error)
+        return ""
 
     def _await_boot(self, node: int, within_s: float = 180) -> None:
         def has_ended() -> bool:
