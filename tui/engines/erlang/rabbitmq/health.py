@@ -132,14 +132,18 @@ def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
     for subcode, sets in sorted(groups.items(), key=lambda group: not group[1][0].name):
         members = frozenset(name for replicas in sets for name in replicas.members)
         offline = sorted(members - online)
-        impaired = [
+        # A replica that is only waiting for an election is a victim, so it isn't named.
+        stopped = [
             name
             for name, broker in cluster.brokers.items()
             if any(
-                s.raft_name in broker.impaired or (not s.is_live and name == s.leader) for s in sets
+                broker.impaired.get(s.raft_name) == "stopped"
+                or (not s.is_live and name == s.leader)
+                for s in sets
             )
         ]
-        nodes = offline or impaired or sorted(members)
+        drained = [name for name in stopped if cluster.brokers[name].in_maintenance]
+        nodes = offline or stopped
         verb, subject = ("is", "it has") if len(sets) == 1 else ("are", "they have")
         cause = (
             f"{subject} no {'majority of replicas' if sets[0].needs_majority else 'replica'} online"
@@ -148,7 +152,9 @@ def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
             has_store = any(replicas.kind == "metadata store" for replicas in sets)
             cause += f", so declarations {'' if has_store else 'of streams '}fail"
         # The findings about the missing brokers say how to bring them back.
-        step = f"bring back {joined(offline)}" if offline else f"check the log on {joined(nodes)}"
+        step = f"check the log on {joined(stopped or sorted(members))}"
+        if offline or drained:
+            step = f"bring back {joined(offline or drained)}"
         yield Finding(
             "queries-refused" if sets[0].name else "writes-refused",
             f"RabbitMQ's {format_replica_sets(sets)} {verb} unavailable",

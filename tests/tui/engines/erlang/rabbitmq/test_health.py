@@ -175,6 +175,15 @@ async def test_replicas_that_stopped_on_running_brokers_are_reported():
     assert summary(answers) == [("no-queue-majority", MQ2, MQ3)]
 
 
+async def test_replica_that_waits_for_drained_brokers_is_not_blamed():
+    answers = await replay("khepri_healthy")
+    answers[MQ1] = with_broker(answers[MQ1], impaired={RAFT_NAME: "recovering"})
+    for name in (MQ2, MQ3):
+        drained = {"impaired": {RAFT_NAME: "stopped"}, "in_maintenance": True}
+        answers[name] = with_broker(answers[name], **drained)
+    assert summary(answers) == [("no-queue-majority", MQ2, MQ3), ("maintenance", MQ2, MQ3)]
+
+
 async def test_broker_whose_metadata_store_has_crashed_is_reported():
     empty = {"ets:select(ra_leaderboard": [], RAFT: Atom("$end_of_table")}
     responses = load("khepri_healthy")[MQ2]
