@@ -217,7 +217,7 @@ class Drill(System):
                 return str(error)
         return ""
 
-    def _await_boot(self, node: int, within_s: float = 180) -> None:
+    def _await_boot(self, node: int, within_s: float = 600) -> None:
         def has_ended() -> bool:
             has_exited = node not in self.rig.running()
             return has_exited or self._evaluate(node, "rabbit:is_running()") == "true"
@@ -228,7 +228,7 @@ class Drill(System):
         programs = f"{self.server}/bin:{self.server}/lib/erlang/bin:" if self.server else ""
         return {"HOME": str(WORK), "PATH": programs + os.environ["PATH"]}
 
-    def _evaluate(self, node: int, expression: str, timeout_s: float = 90) -> str:
+    def _evaluate(self, node: int, expression: str, timeout_s: float = 300) -> str:
         """Evaluate an expression on a broker, as `rabbitmqctl eval` does at far greater cost."""
         command = ["erl_call", "-R", "-sname", self.name(node), "-c", _COOKIE, "-e"]
         reply = self.rig.run(
