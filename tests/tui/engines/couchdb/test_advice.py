@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
+from cluster.values.members import NodeId
+from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step
 from tui.engines.couchdb import client, health
 
@@ -68,8 +69,8 @@ async def test_renamed_node_gets_its_old_name_back(
 async def test_node_without_a_known_address_is_not_declared_stopped(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
-    other = f"other@{C1.partition('@')[2]}"  # The guessed address is that of c1.
-    cluster.put(RECORDED["shard_map"] | shard_map("far", {WHOLE_RING: [C1, C2, other]}))
+    other = NodeId(f"other@{C1.partition('@')[2]}")  # The guessed address is that of c1.
+    cluster.put(shard_map("far", {WHOLE_RING: [C1, C2, other]}))
     for node in cluster.nodes.values():
         node.members = {*node.members, other}
     seen = await inspector.finds("copies-down")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from tests.tui.engines.couchdb.fake import C1, C2, C3, RECORDED, Document, shard_map
-from tui.engines.couchdb.copies import COUNT_GRACE_US, ReplicaState, ReplicaTracker, Shard
+from tui.engines.couchdb.copies import COUNT_GRACE_US, Plan, ReplicaState, ReplicaTracker, Shard
 from tui.engines.couchdb.shard_maps import ShardMap, parse_shard_map, to_ring_layout
 from tui.status.state.observed import place_key, range_bounds
 from tui.view.key_hashes import KEY_HASHES, document_id_error
@@ -44,10 +44,11 @@ def test_partitioned_database_hashes_only_the_partition() -> None:
 
 def test_copy_that_trails_a_stream_of_writes_is_not_behind() -> None:
     tracker, shard = ReplicaTracker(), Shard("db", ".1", "00000000-ffffffff")
+    plan: Plan = {shard: dict.fromkeys((C1, C2), (shard.range,))}
 
     def read(step: int, ahead: int, trailing: int) -> list[int]:
         copies = {C1: ReplicaState("a", ahead), C2: ReplicaState("b", trailing)}
-        tracker.record_round({shard: (C1, C2)}, {shard: copies}, step * COUNT_GRACE_US)
+        tracker.record_round(plan, {shard: copies}, step * COUNT_GRACE_US)
         return [lag.documents for lag in tracker.lags]
 
     assert [read(step, 100 * step, 100 * step - 5) for step in (1, 2, 3)] == [[], [], []]
