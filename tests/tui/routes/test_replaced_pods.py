@@ -1,0 +1,67 @@
+"""Tests of how a running inspector follows pods that are replaced, with a scripted adapter."""
+
+from __future__ import annotations
+
+import json
+from concurrent.futures import Future
+from contextlib import closing
+
+from cluster.runtime import clock
+from cluster.values.members import MemberState, NodeId
+from tui.engines.erlang.adapter import ErlangAdapter
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.fold.fold import fold
+from tui.routes.kubernetes import KubernetesTunnel
+from tui.routes.options import PodSelection
+from tui.routes.pods import parse_pods
+from tui.sources.poll_facts import PollDiffer
+from tui.sources.routed import RoutedAdapter
+from tui.status.health.alarms import alarms
+from tui.view.model import ClusterView
+
+A, B, C = (NodeId(f"shop@10.1.0.{number}") for number in (1, 2, 3))
+
+
+class ScriptedPods(KubernetesTunnel):
+    def run_pods(self, *nodes: NodeId) -> None:
+        items = [
+            {"metadata": {"name": f"shop-{node[-1]}"},
+             "status": {"phase": "Running", "podIPs": [{"ip": node.partition("@")[2]}]}}
+            for node in nodes
+        ]  # fmt: skip
+        self.pods = parse_pods(json.dumps({"items": items}).encode())
+
+    def check(self) -> Future[None]:
+        done: Future[None] = Future()
+        done.set_result(None)
+        return done
+
+
+class ScriptedAdapter:
+    every_s, trouble = 0.25, ""
+    alive: tuple[NodeId, ...] = ()
+    dead: tuple[NodeId, ...] = ()
+
+    async def look(self, every_us: int) -> Poll:
+        opinions = dict.fromkeys(self.alive, PolledState(MemberState.ALIVE))
+        opinions |= dict.fromkeys(self.dead, PolledState(MemberState.DEAD))
+        rows = {name: PolledNode(name, opinions) for name in self.alive}
+        silent = dict.fromkeys(self.dead, "not running")
+        return Poll(clock.now(), every_us, rows, silent, ErlangAdapter.info)
+
+    async def close(self) -> None:
+        pass
+
+
+async def test_node_of_a_replaced_pod_stops_being_an_alarm() -> None:
+    adapter, urls = ScriptedAdapter(), []
+    differ, view, problems = PollDiffer(1), ClusterView(), []
+    with closing(ScriptedPods(PodSelection(None, "prod", "app=shop"), {})) as tunnel:
+        routed = RoutedAdapter("erlang://shop", tunnel, lambda url: urls.append(url) or adapter)
+        for adapter.alive, adapter.dead in (((A, B), ()), ((A,), (B,)), ((A, C), ())):
+            tunnel.run_pods(*adapter.alive)
+            poll = await routed.look(250_000)
+            view = fold(view, differ.diff(poll))
+            problems.append([name for alarm in alarms(view, poll.at) for name in alarm.nodes])
+    assert urls == ["erlang://shop@shop-1,shop@shop-2", "erlang://shop@shop-1,shop@shop-3"]
+    assert problems == [[], [B], []]
