@@ -142,12 +142,13 @@ class RoutedAdapter:
             await self._adapter.close()
 
 
+def _opinions_of(poll: Poll, name: NodeId) -> set[MemberState]:
+    return {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
+
+
 def _has_unconfirmed_failure(poll: Poll) -> bool:
     """Return whether a node can't be read although its peers don't agree that it is down."""
-    states = (
-        {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
-        for name in poll.silent
-    )
+    states = (_opinions_of(poll, name) for name in poll.silent)
     return any(not each or MemberState.ALIVE in each for each in states)
 
 
@@ -162,10 +163,16 @@ def suggest_route(poll: Poll, adapter: object) -> Poll:
         and finding.subcode != "booting"
         and name in poll.silent
     ]
-    if not names:
-        return poll
     endpoints = getattr(getattr(adapter, "poller", None), "endpoints", ())
     addresses = sorted(e.address for e in endpoints if e.error and e.reply is None)
+    if addresses:
+        names += [
+            name
+            for name, kind in poll.failures.items()
+            if kind == "unreachable" and _opinions_of(poll, name) == {MemberState.ALIVE}
+        ]
+    if not names:
+        return poll
     advice = suggest_route_finding(addresses or [name.rpartition("@")[2] for name in names])
     return replace(poll, findings=(*poll.findings, advice))
 
