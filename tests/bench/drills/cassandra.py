@@ -48,7 +48,8 @@ _SETTINGS: Final = {
     "default_keyspace_rf": 3,
     "phi_convict_threshold": 5,
     "internode_tcp_user_timeout": "4000ms",
-    "read_request_timeout": "2000ms",
+    "read_request_timeout": "4000ms",
+    "write_request_timeout": "4000ms",
     "dynamic_snitch": False,
 }
 _ARCHIVE: Final = WORK / "cassandra.jsa"
