@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 import logging
 from bisect import bisect_left
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from importlib import import_module
 from pathlib import Path
@@ -260,7 +260,7 @@ class Drill(System):
         )
 
     @contextmanager
-    def _session(self, node: int, role: str) -> Iterator[Any]:
+    def _session(self, node: int, role: str) -> Generator[Any]:
         """Log in to one node, which then coordinates every request. Raises RigError if that fails."""
         driver, policies = import_module("cassandra.cluster"), import_module("cassandra.policies")
         host = self.rig.host(node)

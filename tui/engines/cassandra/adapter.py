@@ -169,7 +169,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
         self, replies: Mapping[NodeId, NodeReport], errors: Mapping[NodeId, PollError]
     ) -> Evidence | None:
         del replies, errors
-        return self._state and evidence_of(self._state)
+        return evidence_of(self._state) if self._state else None
 
     def _update_state(self) -> ClusterState | None:
         """Combine the latest results of all nodes. Return None if no node responds."""

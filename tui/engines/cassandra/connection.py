@@ -98,7 +98,7 @@ class Connection:
         self._receiver: asyncio.Task[None] | None = None
         self._pending: dict[int, asyncio.Future[Any]] = {}
         self._stream = 0
-        self._levels = LEVELS
+        self._levels: tuple[int, ...] = LEVELS
         self._failure: Exception | None = None
 
     async def open(self, access: Access) -> None:

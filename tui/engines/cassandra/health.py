@@ -82,7 +82,7 @@ def _check_token_maps(state: ClusterState) -> Iterator[Finding]:
 
 
 def _restart_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
-    step = f"run nodetool drain on {joined(names)}, and restart "
+    step = f"run nodetool drain on {joined([*names])}, and restart "
     step += "it" if len(names) == 1 else "them, one node at a time"
     return f"wait until all nodes are up, and then {step}" if any(state.views) else step
 

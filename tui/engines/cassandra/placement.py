@@ -94,7 +94,7 @@ def _choose_replicas(
     first range needs a walk around the ring.
     """
     count, repeats = min(factor, len(racks)), factor - len({*racks.values()})
-    replicas = _walk(ring, racks, count, repeats)
+    replicas: tuple[int, ...] = _walk(ring, racks, count, repeats)
     chosen: list[tuple[int, ...]] = []
     for node in reversed(ring):
         replicas = _walk((node, *replicas), racks, count, repeats)
