@@ -306,10 +306,7 @@ class Workload:
     async def _look_up(self, key: str) -> None:
         reading = await self._read_and_log_history(key)
         self._attempts += 1
-        if reading is None:
-            self.failed += 1
-        else:
-            self._successes += 1
+        self._successes += reading is not None
 
     async def _read_and_log_history(self, key: str) -> Reading | None:
         operation = self.history.begin_operation("read", key, self._facts.now())

@@ -315,6 +315,8 @@ class Replica:
             return
         if after.receipts:
             self._archive.archive_dropped(key, record.versions.receipts, after.receipts)
+        if len(after.siblings) > max(len(record.versions.siblings), len(versions.siblings)):
+            self._out.emit(SiblingsKept(format_key(key), len(after.siblings)))
         self._store(partition, key, Record(after, record.local_actor), hint_for, on_stored)
 
     def _with_archived_receipts(self, key: bytes, stored: Versions, incoming: Versions) -> Versions:

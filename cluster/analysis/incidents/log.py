@@ -6,6 +6,10 @@ reopened if the member returns. If a member returns and fails again before the c
 recovered, its first incident ends as interrupted and a second one opens. `stages` defines the
 progress within one incident.
 
+A network split is one incident with sides. It opens when a partition is injected, or when two
+running nodes have declared each other dead, and it replaces the incidents of the nodes that it cut
+off. While it is open, only a node that stops running gets an incident of its own.
+
 An isolated node soon accuses every other member, and spreads these accusations when it reconnects.
 A member that no other node accuses hasn't failed, and gets no incident.
 
@@ -38,19 +42,24 @@ from cluster.analysis.incidents.member_views import (
     Opinion,
     observe,
 )
-from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone
-from cluster.analysis.incidents.stages import UNNOTICED_US, advance_stages
-from cluster.analysis.incidents.update import IncidentUpdate
+from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Milestone, Sides
+from cluster.analysis.incidents.sides import sides_by_faults, sides_by_opinions
+from cluster.analysis.incidents.split_stages import with_conflict
+from cluster.analysis.incidents.stages import advance_stages
+from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.facts import (
     Fact,
+    FaultHealed,
     FaultInjected,
     HintsDelivered,
     HintStored,
     MemberChanged,
+    NameWon,
     NodeStarted,
     ProbeMissed,
     ProcessObserved,
     PulseReported,
+    SiblingsKept,
     SnapshotTaken,
     SuspicionConfirmed,
     SuspicionRaised,
@@ -58,8 +67,12 @@ from cluster.facts import (
 from cluster.values.members import SUSPECT, MemberState, NodeId
 
 INCIDENTS_MAX: Final = 50
+LOGGED_KINDS: Final = OBSERVED_KINDS | {SiblingsKept, NameWon}
+"""The payload types that can change the log."""
 INJECTED: Final = ("kill", "pause", "isolate")
 """Kinds of injected fault that are certain to make a single node fail."""
+_SPLITTING: Final = ("partition", "isolate", "cut", "loss", "delay")
+"""Kinds of injected fault that can split the network, the likeliest cause first."""
 REMOVED: Final = MemberState.REMOVED
 REEVALUATE_INTERVAL_US: Final = 250_000
 """Minimum interval in microseconds between rule evaluations for periodic reports that contain no
@@ -81,8 +94,9 @@ class MembersWithOpenIncident(NamedTuple):
 
 def open_subjects(incidents: Sequence[Incident]) -> MembersWithOpenIncident:
     open_ = [incident for incident in incidents if not incident.ended]
-    failed = frozenset([incident.subject for incident in open_])
-    return MembersWithOpenIncident(failed, frozenset([i.subject for i in open_ if i.confirmed]))
+    failed = frozenset([name for incident in open_ for name in incident.subjects])
+    certain = frozenset([name for i in open_ if i.confirmed for name in i.subjects])
+    return MembersWithOpenIncident(failed, certain)
 
 
 class IncidentLog(Struct, frozen=True):
@@ -101,7 +115,9 @@ class IncidentLog(Struct, frozen=True):
     """
 
     def open_for(self, subject: NodeId) -> Incident | None:
-        return next((i for i in self.incidents if i.subject == subject and not i.ended), None)
+        """Return the latest open incident in which a node failed or was cut off."""
+        latest_first = reversed(self.incidents)
+        return next((i for i in latest_first if not i.ended and subject in i.subjects), None)
 
 
 def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
@@ -109,6 +125,8 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     can't affect are skipped, which doesn't change the result.
     """
     payload = fact.payload
+    if isinstance(payload, SiblingsKept | NameWon):
+        return replace(log, incidents=tuple(with_conflict(i, payload) for i in log.incidents))
     if type(payload) not in OBSERVED_KINDS:
         return log
     cluster = observe(log.lives, fact, cast("ObservedPayload", payload))
@@ -164,7 +182,8 @@ def _keep_latest(incidents: tuple[Incident, ...]) -> tuple[Incident, ...]:
 
 
 _OPENING: Final = frozenset((
-    FaultInjected, MemberChanged, NodeStarted, ProcessObserved, SnapshotTaken, SuspicionRaised,
+    FaultHealed, FaultInjected, MemberChanged, NodeStarted, ProcessObserved, SnapshotTaken,
+    SuspicionRaised,
 ))  # fmt: skip
 """Payload types that can open or reopen an incident."""
 
@@ -195,13 +214,11 @@ def _open_new_incidents(
 ) -> tuple[Incident, ...]:
     incidents = _reopen_for_rejoined_members(incidents, cluster)
     payload = fact.payload
+    if sides := _reported_sides(incidents, cluster, fact):
+        incidents = _open_split(incidents, cluster, fact, sides)
     match payload:
-        case FaultInjected(kind="kill" | "pause" | "isolate"):
+        case FaultInjected(kind="kill" | "pause" | "isolate") if not sides:
             return _open_for_fault(incidents, cluster, fact, payload.subject, payload.kind)
-        case FaultInjected(kind="partition"):
-            for subject in _smaller_side(cluster, payload.peers):
-                incidents = _open_for_fault(incidents, cluster, fact, subject, payload.kind)
-            return incidents
         case ProcessObserved(state="gone" | "paused"):
             return _open_for_fault(incidents, cluster, fact, payload.subject, "")
         case SuspicionRaised():
@@ -219,15 +236,59 @@ def _open_new_incidents(
             return incidents
 
 
-def _smaller_side(cluster: ObservedCluster, side: tuple[NodeId, ...]) -> list[NodeId]:
-    """Return the live nodes on the minority side of a network partition, or no nodes if the sides
-    are equal.
+def _latest_split(incidents: tuple[Incident, ...]) -> Incident | None:
+    return next((incident for incident in reversed(incidents) if incident.sides), None)
+
+
+def _reported_sides(incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact) -> Sides:
+    """Return the sides of the network, if this fact shows that it is split or has other sides now."""
+    split = _latest_split(incidents)
+    back = split.stage("back") if split is not None else None
+    is_split = back is not None and not back.began
+    match fact.payload:
+        case FaultInjected(kind="partition"):
+            return sides_by_faults(cluster)
+        case FaultInjected(kind="isolate") | FaultHealed() if is_split:
+            return sides_by_faults(cluster)
+        case MemberChanged(claim=claim) if claim.state is not MemberState.DEAD:
+            return ()
+        case MemberChanged() | SnapshotTaken():
+            # Just after a heal, gossip still spreads the old accusations.
+            since = back.began + UNNOTICED_US if back is not None and back.began else 0
+            return sides_by_opinions(cluster, fact.node, since)
+        case _:
+            return ()
+
+
+def _open_split(
+    incidents: tuple[Incident, ...], cluster: ObservedCluster, fact: Fact, sides: Sides
+) -> tuple[Incident, ...]:
+    """Open a split, or give the current one new sides. The split absorbs the incidents of running
+    nodes that haven't begun to recover, and interrupts a recovery from an earlier network fault.
     """
-    listed = [name for name in cluster.live_nodes if name in side]
-    unlisted = [name for name in cluster.live_nodes if name not in side]
-    if len(listed) == len(unlisted):
-        return []
-    return sorted(min(listed, unlisted, key=len))
+    subject = sides[-1][0]
+    related = [
+        i for i in incidents
+        if not i.ended and i.fault not in ("kill", "pause")
+        and (i.sides or (cluster.is_live(i.subject) and i.epoch >= cluster.node(i.subject).epoch))
+    ]  # fmt: skip
+    absorbed = [i for i in related if not i.stage("back").began]
+    split = next((i for i in absorbed if i.sides), None)
+    if split is not None and split.sides == sides and len(related) == 1:
+        return incidents
+    if split is None:
+        active = {fault.kind for fault in cluster.faults}
+        cause = next((kind for kind in _SPLITTING if kind in active), "")
+        is_injected = isinstance(fact.payload, FaultInjected)
+        began = min([fact.at, *(i.began for i in absorbed if not is_injected)])
+        stages = tuple(IncidentStage(name) for name in STAGES)
+        split = Incident(subject, 0, began, cause, stages, confirmed=True)
+    kept = (
+        _close_superseded(i, cluster, fact, i.epoch) if i in related else i
+        for i in incidents
+        if i not in absorbed
+    )
+    return (*kept, replace(split, subject=subject, epoch=cluster.node(subject).epoch, sides=sides))
 
 
 def _open_for_fault(
@@ -240,7 +301,7 @@ def _open_for_fault(
     node = cluster.node(subject)
     for index, incident in enumerate(incidents):
         if (
-            incident.subject == subject
+            incident.is_failure_of(subject)
             and not incident.ended
             and incident.epoch >= node.epoch
             and not incident.stage("back").began  # Otherwise, this is a second failure.
@@ -274,8 +335,12 @@ def _open_for_failure_report(
         or not cluster.is_live(fact.node)
     ):
         return incidents
+    split = _latest_split(incidents)
+    may_run = cluster.is_live(subject) or not cluster.node(subject).epoch
+    if split is not None and not split.ended and may_run:
+        return incidents
     views = cluster.opinions_about(subject)
-    existing = next((i for i in incidents if i.subject == subject and not i.ended), None)
+    existing = next((i for i in incidents if i.is_failure_of(subject) and not i.ended), None)
     has_returned = existing is not None and _member_returned_at(existing)
     if existing is not None and not (has_returned and _fails_again(existing, fact, opinion, views)):
         return incidents
@@ -341,7 +406,9 @@ def _add_incident(
     ):
         return incidents
     closed = tuple(
-        _close_superseded(i, cluster, fact, epoch) if i.subject == subject and not i.ended else i
+        _close_superseded(i, cluster, fact, epoch)
+        if i.is_failure_of(subject) and not i.ended
+        else i
         for i in incidents
     )
     return (*closed, incident)
@@ -382,7 +449,7 @@ def _reopen_for_rejoined_members(
         old = incidents[index]
         if not old.ended or old.stage("back").settled or not old.removed:
             continue
-        if any(i.subject == old.subject for i in incidents[index + 1 :]):
+        if any(i.is_failure_of(old.subject) for i in incidents[index + 1 :]):
             continue
         restarted = cluster.node(old.subject).epoch > old.epoch
         alive_opinions = [
@@ -410,7 +477,7 @@ def _is_spurious(
     That is the case if the member left gracefully, or if only nodes that have failed themselves
     report it as down.
     """
-    if incident.fault in INJECTED:
+    if incident.fault in INJECTED or incident.sides:
         return False
     views = cluster.opinions_about(incident.subject)
     has_left = MemberState.LEFT in [opinion.state for opinion in views.values()]
@@ -455,7 +522,7 @@ def _was_failing(name: NodeId, at: int, incidents: tuple[Incident, ...]) -> bool
     ended.
     """
     return any(
-        i.subject == name
+        name in i.subjects
         and i.confirmed
         and i.began <= at
         and (not i.stage("back").began or at <= i.ended + UNNOTICED_US)
@@ -487,6 +554,8 @@ class AffectedIncidents(NamedTuple):
         evaluated again.
         """
         if self.all or incident.subject in self.subjects:
+            return True
+        if incident.sides and (self.reports or not self.subjects.isdisjoint(incident.subjects)):
             return True
         back = incident.stage("back")
         if back.open:  # After `UNNOTICED_US`, the stage ends as undetected.

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple, get_args
 from msgspec import Struct, field
 from msgspec.structs import replace
 
+from cluster.config import ArchitectureName
 from cluster.facts import (
     Fact,
     FactId,
@@ -139,6 +140,12 @@ class ObservedNode(Struct, frozen=True):
     """Results of comparing this node's hash trees with those of its peers."""
     missed: dict[NodeId, tuple[MissedProbe, ...]] = {}
     """This node's most recent unanswered probes, by target."""
+    ring_members: tuple[NodeId, ...] = ()
+    architecture: ArchitectureName = "masterless"
+    fixed_master: NodeId = NodeId("")
+    """The master that no other node can replace, in the architectures that have one."""
+    external: bool = False
+    """Whether the node belongs to an external system."""
 
 
 _UNKNOWN: Final = ObservedNode()
@@ -445,8 +452,13 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         old = node.opinions.get(name)
         if old is not None and old[:2] == opinion[:2]:
             opinions[name] = old
+    is_fixed = payload.architecture in ("single", "primary")
     return replace(
         node,
+        ring_members=payload.ring.members,
+        architecture=payload.architecture,
+        fixed_master=payload.followed_master.master if is_fixed else NodeId(""),
+        external=payload.engine_info is not None,
         started_at=payload.started_at or node.started_at,
         opinions=opinions,
         last_heard={
@@ -484,9 +496,8 @@ def find_replacement_masters(before: RingTable | None, after: RingTable) -> dict
 
 def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode:
     ring = payload.ring
-    node = replace(
-        node, ring=ring.digest, pending_partitions=node.pending_partitions + payload.gained
-    )
+    pending = node.pending_partitions + payload.gained
+    node = replace(node, ring=ring.digest, ring_members=ring.members, pending_partitions=pending)
     if not ring.led:
         return node
     successors = {**node.successors, **find_replacement_masters(node.table, ring)}

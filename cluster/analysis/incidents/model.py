@@ -1,12 +1,14 @@
-"""The record of an incident: one failure of one member, called the subject. An incident lasts from the
-subject's last sign of life until the cluster has fully recovered.
+"""The record of an incident: one failure of one member, called the subject, or one network split. An
+incident lasts from the subject's last sign of life until the cluster has fully recovered.
 """
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final, Literal, get_args
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.facts import (
     FactId,
@@ -24,7 +26,7 @@ StageName = Literal[
     "back",  # From the subject's return until every live node considers it alive.
     "returned",  # Until the subject has received its hints and partitions.
     "trees clean",  # Until the subject's hash trees match those of the other replicas.
-    "one view",  # Until all live nodes agree on the members and the ring. Overlaps "trees clean".
+    "one view",  # Until all live nodes agree on the members and the ring. Always ends last.
 ]
 
 ALL_STAGES: Final[tuple[StageName, ...]] = get_args(StageName)
@@ -36,6 +38,8 @@ MASTERED_STAGES: Final[tuple[StageName, ...]] = (
 )
 """Stages that are displayed for a cluster with masters, which has no hints or hash trees."""
 
+Sides = tuple[tuple[NodeId, ...], ...]
+"""Groups of nodes that can't reach each other, largest first."""
 
 MilestoneName = Literal[
     "fault",  # The injected fault was reported.
@@ -109,7 +113,7 @@ class IncidentStage(Struct, frozen=True):
     skipped: bool = False
     """Whether the stage won't occur. For example, nothing is rebuilt after a false alarm."""
     count: int = 0
-    """Number of hints stored, hints delivered or partitions rebuilt, depending on the stage. It is
+    """Number of hints stored, hints delivered or replicas rebuilt, depending on the stage. It is
     0 for other stages.
     """
     overtaken: bool = False
@@ -137,7 +141,8 @@ class IncidentStage(Struct, frozen=True):
 class Incident(Struct, frozen=True):
     """One failure of one member, from its last sign of life until the cluster has recovered.
 
-    `subject` is the member, and `epoch` identifies the boot of its process that failed.
+    `subject` is the member, and `epoch` identifies the boot of its process that failed. In a
+    network split, the subject is the first node of the smallest side.
     """
 
     subject: NodeId
@@ -166,7 +171,25 @@ class Incident(Struct, frozen=True):
     a separate incident.
     """
     declarations: tuple[tuple[NodeId, int], ...] = ()
-    """In a network partition, each node that declared the subject dead, and when it first did."""
+    """Set only by earlier releases, which recorded a split as one incident for each node."""
+    sides: Sides = ()
+    """The sides of a network split. Empty if the incident is the failure of one member."""
+    sibling_keys: tuple[str, ...] = ()
+    """The keys whose concurrent versions became siblings when the sides merged."""
+    merged_rooms: tuple[str, ...] = ()
+    """The rooms that ran on several sides, and whose instances were merged."""
+
+    @property
+    def subjects(self) -> tuple[NodeId, ...]:
+        """The failed member, or the nodes that a split cuts off from its largest side."""
+        return tuple(name for side in self.sides[1:] for name in side) or (self.subject,)
+
+    def is_failure_of(self, name: NodeId) -> bool:
+        return self.subject == name and not self.sides
+
+    def separates(self, one: NodeId, other: NodeId) -> bool:
+        """Return whether the incident interrupts the traffic between two nodes."""
+        return any((one in side) != (other in side) for side in self.sides or ((self.subject,),))
 
     def stage(self, name: StageName) -> IncidentStage:
         """Return the named stage. A stage that doesn't apply to this cluster is returned as
@@ -199,6 +222,11 @@ class Incident(Struct, frozen=True):
         """Whether the failed member has returned and every live node considers it alive."""
         back = self.stage("back")
         return bool(back.ended) and not back.overtaken
+
+
+def one_for_each_subject(incidents: Iterable[Incident]) -> list[Incident]:
+    """Repeat a split for each node that it cuts off, because scripts look incidents up by node."""
+    return [replace(each, subject=name) for each in incidents for name in each.subjects]
 
 
 def total_hints_to_deliver(

@@ -3,7 +3,7 @@
 `advance_stages` applies the rules in order after each fact. A rule examines the combined state that
 the nodes have reported (`ObservedCluster`) instead of a single fact, so the arrival order of facts
 doesn't matter. A live node is a running node whose facts are being received. The opinions of other
-nodes are unknown.
+nodes are unknown. A network split has its own rules for the earlier stages, in `split_stages`.
 
 To add a stage, add its name to `model.StageName`, write a rule here, and call the rule from
 `advance_stages`. To use a new kind of fact in a stage, see `log`.
@@ -12,7 +12,6 @@ To add a stage, add its name to `model.StageName`, write a rule here, and call t
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
 
 from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
 from cluster.analysis.incidents.milestones import with_milestones
@@ -23,7 +22,8 @@ from cluster.analysis.incidents.model import (
     total_hints_to_deliver,
 )
 from cluster.analysis.incidents.promotion import update_promotion_stages
-from cluster.analysis.incidents.update import IncidentUpdate
+from cluster.analysis.incidents.split_stages import update_split_stages
+from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.analysis.incidents.wait_text import (
     format_names_with_verb,
     format_partition_count,
@@ -36,11 +36,6 @@ from cluster.facts import (
 )
 from cluster.values.faults import FAULTS
 from cluster.values.members import ALIVE, NOBODY, MemberState, NodeId
-
-UNNOTICED_US: Final = 1_000_000
-"""Microseconds after the end of an undetected fault at which its incident is closed as a false
-alarm.
-"""
 
 
 def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> Incident:
@@ -58,16 +53,19 @@ def advance_stages(incident: Incident, cluster: ObservedCluster, fact: Fact) -> 
 
 
 def _update_recovery_stages(update: IncidentUpdate) -> None:
-    _update_stage_counts(update)
-    _update_detection_stages(update)
-    _update_hints_stage(update)
-    _update_rebuild_stage(update)
-    if _close_if_member_left(update):
-        return
-    _update_rejoin_stage(update)
-    if _handle_false_alarm(update):
-        return
-    _update_catch_up_stage(update)
+    if update.incident.sides:
+        update_split_stages(update)
+    else:
+        _update_stage_counts(update)
+        _update_detection_stages(update)
+        _update_hints_stage(update)
+        _update_rebuild_stage(update)
+        if _close_if_member_left(update):
+            return
+        _update_rejoin_stage(update)
+        if _handle_false_alarm(update):
+            return
+        _update_catch_up_stage(update)
     _update_anti_entropy_stage(update)
     _update_view_agreement_stage(update)
 
@@ -118,8 +116,6 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     if suspected.open or not update["dead"].began:
         update.end_stage("suspected", dead[declarer].since, declarer)
         update.begin_stage("dead", max(dead[declarer].since, suspected.began), declarer)
-    if update.incident.fault == "partition":
-        update.record_declared_dead_times(_current_failure_reports(update, dead))
     unaware = [n for n in update.views if n not in dead]
     if unaware:
         update.set_wait_reason(
@@ -194,7 +190,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     # removed.
     removed = {n: o for n, o in update.accusing.items() if o.state is MemberState.REMOVED}
     removed_in_epoch = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
-    if removed_in_epoch:
+    if removed_in_epoch and not _keeps_its_role(update):
         first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
         update.end_stage("hints", removed_in_epoch[first].since, first)
         update.begin_stage("rebuilt", removed_in_epoch[first].since, first)
@@ -202,11 +198,7 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         return
     cluster = update.cluster
     lagging = [n for n in update.views if n not in removed_in_epoch]
-    filling = {
-        n: cluster.node(n).pending_partitions
-        for n in update.views
-        if cluster.node(n).pending_partitions
-    }
+    filling = [n for n in update.views if cluster.node(n).pending_partitions]
     rings = {cluster.node(n).ring for n in update.views}
     stale = [n for n in update.views if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
@@ -217,17 +209,22 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
             nodes=lagging,
         )
     elif filling:
-        remaining = sum(filling.values())
-        update.set_wait_reason(
-            "rebuilt",
-            f"{format_names_with_verb(list(filling), 'is', 'are')} still receiving {format_partition_count(remaining)}",
-            code="transfers",
-            nodes=filling,
-        )
+        update.wait_for_transfers("rebuilt", filling)
     elif len(rings) > 1 or stale:
         update.set_wait_reason("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
+
+
+def _keeps_its_role(update: IncidentUpdate) -> bool:
+    """Return whether the architecture can't hand the failed member's work to other nodes, as with a
+    single master. The incident then lasts until the member returns.
+    """
+    return any(
+        node.architecture != "masterless"
+        and (update.subject == node.fixed_master or update.subject in node.ring_members)
+        for node in map(update.cluster.node, update.views)
+    )
 
 
 def _close_if_member_left(update: IncidentUpdate) -> bool:
@@ -278,6 +275,7 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
             for name in ("silent", "suspected", "dead"):
                 update.end_stage(name, min(at, update["back"].began), overtaken=True)
         update.end_stage("hints", at)
+        update.end_stage("rebuilt", at, overtaken=True)
         update.skip_stages("suspected", "dead", "hints", "rebuilt")
         update.end_stage("back", at, last)
 
@@ -448,7 +446,8 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     """
     if not update["back"].ended or not update["returned"].settled or update["trees clean"].settled:
         return
-    cluster, subject = update.cluster, update.subject
+    cluster, subjects = update.cluster, update.incident.subjects
+    subject = name_list(list(subjects))
     since = max(update["back"].ended, update["returned"].ended)
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     stale = [n for n in live if cluster.node(n).reported_at <= since]
@@ -457,7 +456,7 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
         for name in live
         for comparison in cluster.node(name).trees
         if comparison.shared
-        and subject in (name, comparison.peer)
+        and update.incident.separates(name, comparison.peer)
         and cluster.is_live(comparison.peer)
     ]
     if not pairs:
@@ -467,12 +466,8 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
             update.skip_stages("trees clean")  # No live node shares a hash tree with the subject.
         return
     update.begin_stage("trees clean", since, update["back"].witness)
-    lagging = {
-        n if n != subject else comparison.peer for n, comparison in pairs if comparison.at <= since
-    }
-    differing = {
-        n if n != subject else comparison.peer for n, comparison in pairs if not comparison.clean
-    }
+    lagging = {each.peer if n in subjects else n for n, each in pairs if each.at <= since}
+    differing = {each.peer if n in subjects else n for n, each in pairs if not each.clean}
     if lagging:
         possessive = "its" if len(lagging) == 1 else "their"
         update.set_wait_reason(
@@ -501,13 +496,14 @@ def _wait_for_reports(update: IncidentUpdate, stage: StageName, nodes: list[Node
 
 
 def _update_view_agreement_stage(update: IncidentUpdate) -> None:
-    """Update the "one view" stage of an incident. The stage ends when all live nodes agree on the
-    members and the ring.
+    """Update the "one view" stage of an incident. The stage follows all others, and ends when all
+    live nodes agree on the members and the ring.
     """
     cluster = update.cluster
-    rejoined = bool(update["back"].ended) and update["returned"].settled
+    rejoined = bool(update["back"].ended) and update["trees clean"].settled
     replaced = (
         bool(update["rebuilt"].ended)
+        and not update.incident.sides
         and not update["back"].began
         and all(opinion.state is not ALIVE for opinion in update.views.values())
     )
@@ -515,12 +511,12 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
         if update["one view"].open:  # The subject is returning, so the ring will change again.
             update.reset_stage("one view")
         return
-    since = update["back"].ended if rejoined else update["rebuilt"].ended
-    update.begin_stage("one view", max(since, update["returned"].ended), update.fact.node)
+    since = max(update["back" if rejoined else "rebuilt"].ended, update["returned"].ended)
+    update.begin_stage("one view", max(since, update["trees clean"].ended), update.fact.node)
     live = [name for name in cluster.nodes if name in cluster.live_nodes]
     views = {cluster.node(name).view for name in live}
     rings = {cluster.node(name).ring for name in live}
-    stale = [n for n in live if cluster.node(n).reported_at < update["one view"].began]
+    stale = [n for n in live if cluster.node(n).reported_at < since]
     subject_node = cluster.node(update.subject)
     if len(views) > 1:
         update.set_wait_reason(
@@ -543,7 +539,7 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
         update.end_stage("one view", update.fact.at, update.fact.node)
     if not update["one view"].ended:
         return
-    if not rejoined:
+    if rejoined:
+        update.finish(update["one view"].ended)
+    else:
         update.ended = update["one view"].ended
-    elif update["trees clean"].settled:
-        update.finish(max(update["one view"].ended, update["trees clean"].ended))

@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
+from cluster.analysis.incidents.member_views import ObservedCluster
 from cluster.analysis.incidents.model import (
     Incident,
     IncidentStage,
     StageName,
     WaitCode,
 )
+from cluster.analysis.incidents.wait_text import format_names_with_verb, format_transfer_count
 from cluster.facts import (
     Fact,
     FactId,
@@ -22,6 +23,10 @@ from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
 
 CAUSES_MAX: Final = 4
 REMOVED: Final = MemberState.REMOVED
+UNNOTICED_US: Final = 1_000_000
+"""Microseconds after the end of an undetected fault at which its incident is closed as a false
+alarm.
+"""
 
 
 class IncidentUpdate:
@@ -40,7 +45,6 @@ class IncidentUpdate:
         self.views = cluster.opinions_about(incident.subject)
         self.ended = incident.ended
         self.false_alarm = incident.false_alarm
-        self.declarations = incident.declarations
         self.accusing = {n: o for n, o in self.views.items() if SUSPECT <= o.state <= REMOVED}
         """Opinions that consider the subject suspect, dead or removed, in any epoch."""
         accusers = len(self.accusing)
@@ -135,16 +139,11 @@ class IncidentUpdate:
         if self.stages[name].count != number:
             self._store_stage(replace(self.stages[name], count=number))
 
-    def record_declared_dead_times(self, opinions: Mapping[NodeId, Opinion]) -> None:
-        """Record the time at which each node declared the failed member dead. The times must be
-        saved now, because a node overwrites them when the member's state changes again.
-        """
-        known = dict(self.declarations)
-        self.declarations += tuple(
-            (name, opinion.since)
-            for name, opinion in sorted(opinions.items())
-            if opinion.state is MemberState.DEAD and name not in known
-        )
+    def wait_for_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:
+        count = sum(self.cluster.node(node).pending_partitions for node in receivers)
+        subject = format_names_with_verb(list(receivers), "is", "are")
+        waiting = f"{subject} still receiving {format_transfer_count(count, len(receivers))}"
+        self.set_wait_reason(name, waiting, code="transfers", nodes=receivers)
 
     def finish(self, at: int, *, false_alarm: bool = False) -> None:
         """Close the incident by ending its open stages and skipping those that haven't begun."""
@@ -158,8 +157,7 @@ class IncidentUpdate:
         """Return the updated incident, or the original object if nothing has changed."""
         stages = tuple(self.stages.values())
         old = self.incident
-        state = stages, self.ended, self.confirmed, self.declarations
-        if state == (old.stages, old.ended, old.confirmed, old.declarations):
+        if (stages, self.ended, self.confirmed) == (old.stages, old.ended, old.confirmed):
             return old
         return replace(
             old,
@@ -167,7 +165,6 @@ class IncidentUpdate:
             ended=self.ended,
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
-            declarations=self.declarations,
         )
 
     def _store_stage(self, stage: IncidentStage) -> None:

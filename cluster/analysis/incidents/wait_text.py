@@ -18,3 +18,10 @@ def format_names_with_verb(nodes: list[NodeId], singular: str, plural: str) -> s
 
 def format_partition_count(count: int) -> str:
     return "1 partition" if count == 1 else f"{count} partitions"
+
+
+def format_transfer_count(count: int, receivers: int) -> str:
+    """Format a number of partition transfers. Several nodes can receive the same partition, so their
+    sum is a number of replicas.
+    """
+    return format_partition_count(count) if receivers < 2 else f"{count} replicas"

@@ -147,14 +147,18 @@ class QuizClients(KeyClients):
             self._attempts += 1
             if op.outcome == "ok":
                 self._successes += 1
-            else:
-                self.failed += 1
 
         self._send_read(index, on_done)
 
     def _send_read(self, key_index: int, then: Callable[[KeyOperation], None]) -> None:
         op = self.history.begin_operation(key_index, "read", _key(key_index), self.now)
         self.attempt(op, GetRequest(_key(key_index).encode()), self._rng, then)
+
+    def choose_node(self, rng: Random) -> str:
+        """Choose a random node, or the next one that accepts connections, as the real client does."""
+        first = self.names.index(super().choose_node(rng))
+        in_order = *self.names[first:], *self.names[:first]
+        return next(filter(self.nodes.takes, in_order), in_order[0])
 
     def pause_us(self, rng: Random, operation: KeyOperation) -> int:  # noqa: ARG002
         """Return how many microseconds to wait before retrying a request. The client waits only if

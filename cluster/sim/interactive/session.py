@@ -18,6 +18,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.analysis.node_clocks import to_local_time
 from cluster.config import (
     DEMO,
     LAN,
@@ -229,7 +230,12 @@ class WatchedWorld:
         watched = tuple(NodeId(name) for name in self.watched)
         self.world.emit(WatchSampled(len(running), watched, len(views), largest))
 
+    def _in_simulated_time(self, fact: Fact) -> Fact:
+        """Correct the times of a node whose clock is skewed, as a dashboard does for a real node."""
+        return to_local_time([fact], fact.at - self.world.now)[0]
+
     def _on_fact(self, fact: Fact) -> None:
+        fact = self._in_simulated_time(fact)
         payload = fact.payload
         if self.requests.caused_fact(fact):
             self.facts.append(fact)
@@ -275,7 +281,7 @@ class WatchedWorld:
 
         def on_snapshot(response: Response | None) -> None:
             if isinstance(response, Fact):
-                self.facts.append(response)
+                self.facts.append(self._in_simulated_time(response))
 
         if self.world.host(name).running:
             self.world.ask(name, SnapshotQuery(), on_snapshot)

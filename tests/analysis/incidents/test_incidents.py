@@ -153,7 +153,7 @@ def test_hint_delivery_stage_reports_the_remaining_hints_and_their_nodes() -> No
 
 def test_incident_closes_when_all_nodes_agree_again() -> None:
     incident = only(story())
-    assert incident.ended == incident.stage("trees clean").ended > incident.stage("one view").ended
+    assert incident.ended == incident.stage("trees clean").ended == incident.stage("one view").ended
     assert not incident.false_alarm
     assert incident.stage("rebuilt").skipped
     assert incident.stage("returned").count == 126
@@ -167,7 +167,7 @@ def test_trees_are_clean_once_all_replica_pairs_are_compared_and_equal() -> None
     early = incident_at(STARTED + 1_700 * MS)
     assert early.stage("trees clean").began == returned
     assert wait_of(early.stage("trees clean")) == "tree-comparison n1 n2 n3 n5"
-    assert early.stage("one view").settled
+    assert not early.stage("one view").began
     assert not early.ended
     assert only(story()).stage("trees clean").ended >= STARTED + 2 * SECOND
 
@@ -305,7 +305,7 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
     incident = only(lively(tell))
     assert incident.removed
     assert incident.ended
-    assert incident.stage("one view").began == incident.stage("returned").ended > returned
+    assert incident.stage("one view").began >= incident.stage("returned").ended > returned
 
 
 @pytest.mark.slow
@@ -455,12 +455,16 @@ def test_stale_view_of_a_restarted_node_does_not_mark_another_node_as_back() -> 
 
 
 @pytest.mark.slow
-def test_partition_opens_incidents_for_the_minority_side() -> None:
-    book = incident_log_of(split_story())
-    assert [(i.subject, i.fault) for i in book.incidents] == [
-        ("n1", "partition"),
-        ("n2", "partition"),
-    ]
+def test_partition_opens_one_incident_with_both_sides() -> None:
+    (split,) = incident_log_of(split_story()).incidents
+    assert (split.fault, split.sides) == ("partition", (("n3", "n4", "n5"), ("n1", "n2")))
+
+
+@pytest.mark.slow
+def test_split_that_nobody_injected_is_one_incident_too() -> None:
+    (split,) = incident_log_of(fact for fact in split_story() if fact.node != LAB).incidents
+    assert (split.fault, split.sides) == ("", (("n3", "n4", "n5"), ("n1", "n2")))
+    assert split.began < KILLED + SECOND
 
 
 def test_suspicions_of_an_isolated_node_open_no_incidents() -> None:
@@ -487,7 +491,7 @@ def test_accusation_from_the_minority_side_opens_no_incident() -> None:
     assert belief.claim.accuser == "n1"
     hearsay = MemberChanged(replace(belief.claim, state=SUSPECT), ALIVE, "pushpull", NodeId("n1"))
     told = replace(last, seq=last.seq + 1, at=end + 100 * MS, payload=hearsay)
-    assert [i.subject for i in incident_log_of([*facts, told]).incidents] == ["n1", "n2"]
+    assert [i.subjects for i in incident_log_of([*facts, told]).incidents] == [("n1", "n2")]
 
 
 def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
@@ -561,7 +565,7 @@ def _check(incident: Incident) -> None:
         pytest.param(
             lambda: incident_at(KILLED + 9_600 * MS, removed_story),
             "rebuilt",
-            "n1 n2 n3 n5 are still receiving 30 partitions",
+            "n1 n2 n3 n5 are still receiving 30 replicas",
             marks=pytest.mark.slow,
         ),
     ],

@@ -16,7 +16,14 @@ from typing import Literal
 from msgspec import Struct
 
 from cluster.analysis.incidents.log import IncidentLog, update_incident_log
-from cluster.analysis.incidents.model import Incident, IncidentStage, MilestoneName, StageName
+from cluster.analysis.incidents.model import (
+    Incident,
+    IncidentStage,
+    MilestoneName,
+    Sides,
+    StageName,
+    one_for_each_subject,
+)
 from cluster.facts import FactId, SnapshotTaken
 from cluster.values.members import NodeId
 from tui.cli.cluster_queries import FailureHistory
@@ -24,7 +31,7 @@ from tui.cli.text.layout import clock, table
 from tui.fold.fold import fold
 from tui.status.health.secrets import find_secret_mismatch
 from tui.status.state.agreement import agreement
-from tui.status.text.incident_summary import format_stage_count, summary, what_happened
+from tui.status.text.incident_summary import format_stage_count, headline
 from tui.view.format import counted, duration
 from tui.view.model import ClusterView
 
@@ -86,6 +93,10 @@ class IncidentDocument(Struct, frozen=True):
     confirmed: bool
     stages: list[StageDocument]
     milestones: list[MilestoneDocument]
+    sides: Sides = ()
+    """The sides of a network split, largest first. The split is listed for each node that it cut
+    off from the first side.
+    """
 
 
 class IncidentsDocument(Struct, frozen=True):
@@ -115,7 +126,7 @@ def incidents(records: FailureHistory, now: int) -> IncidentsDocument:
     secret = find_secret_mismatch(view, agreement(view, now), now)
     documents = [
         _incident_document(incident, now)
-        for incident in sorted(log.incidents, key=lambda i: i.began)
+        for incident in sorted(one_for_each_subject(log.incidents), key=lambda i: i.began)
     ]
     return IncidentsDocument(
         at=now,
@@ -134,7 +145,7 @@ def _incident_document(incident: Incident, now: int) -> IncidentDocument:
         epoch=incident.epoch,
         fault=incident.fault,
         open=not incident.ended,
-        summary=f"{incident.subject} {what_happened(incident)}: {summary(incident, now)}",
+        summary=headline(incident, now),
         began=incident.began,
         ended=incident.ended,
         took_us=(incident.ended or max(now, incident.began)) - incident.began,
@@ -146,6 +157,7 @@ def _incident_document(incident: Incident, now: int) -> IncidentDocument:
             MilestoneDocument(m.name, m.at, m.witness, m.causes, m.count)
             for m in incident.milestones
         ],
+        sides=incident.sides,
     )
 
 
@@ -180,16 +192,16 @@ def incidents_text(document: IncidentsDocument) -> list[str]:
     history.
     """
     lines = [document.cause, ""] if document.cause else []
-    for incident in document.incidents:
+    listed = [i for i in document.incidents if not i.sides or i.subject == i.sides[-1][0]]
+    for incident in listed:
         lines += [f"{clock(incident.began)}  {incident.summary}", *_timeline_rows(incident), ""]
     if not document.incidents:
         lines.append("No incidents recorded.")
     elif document.open:
-        lines.append(
-            f"{document.open} of {counted(len(document.incidents), 'incident')} still open."
-        )
+        still_open = sum(incident.open for incident in listed)
+        lines.append(f"{still_open} of {counted(len(listed), 'incident')} still open.")
     else:
-        lines.append(f"{counted(len(document.incidents), 'incident')} recorded, none still open.")
+        lines.append(f"{counted(len(listed), 'incident')} recorded, none still open.")
     lines += [
         f"{name} is not responding, so its event history is not included."
         for name in document.silent

@@ -8,7 +8,7 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.model import Incident, one_for_each_subject
 from cluster.api.http_client import HANGS
 from cluster.values.evidence import RequirementKind
 from cluster.values.findings import Finding, Severity
@@ -47,6 +47,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.masters import architecture_of
+from tui.status.state.placement import owned_partitions
 from tui.status.state.requirements import margin, shortfalls
 from tui.status.state.system import engine_info, reports
 from tui.status.text.external_systems import with_operator_advice
@@ -299,8 +300,9 @@ def status(view: ClusterView, now: int) -> Status:
     """Build the output of `status --json` from a cluster view."""
     membership = agreement(view, now)
     table = common_ring(view.nodes, now)
-    replica_counts = replicas_per_member(table) if table is not None else {}
-    total = sum(replica_counts.values())
+    owned = owned_partitions(view, table, membership) if table is not None else {}
+    replica_counts = {name: len(partitions) for name, partitions in owned.items()}
+    total = sum(replicas_per_member(table).values()) if table is not None else 0
     nodes = [
         _node_status(
             view,
@@ -324,7 +326,10 @@ def status(view: ClusterView, now: int) -> Status:
         and not _tables_disputed(view, membership, alerts),
         fine=not alerts,
         nodes=nodes,
-        incidents=[with_operator_advice(view, incident) for incident in view.incidents],
+        incidents=[
+            with_operator_advice(view, incident)
+            for incident in one_for_each_subject(view.incidents)
+        ],
         ring=None
         if table is None
         else RingStatus(table.partitions, table.replicas, table.digest, table.slots),

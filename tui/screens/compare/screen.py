@@ -402,7 +402,8 @@ def _paint_results(
         status = f"{SETS[scene.glyphs].no} {', '.join(losing)} lost writes"
     legend: list[StyledText] = [
         [("lost writes: lost/acknowledged", "muted")],
-        [("moved: replicas that changed nodes", "muted")],
+        [("moved: replicas, counted at every move", "muted")],
+        [("clients don't retry", "muted")],
     ]
     inner = paint_panel(
         frame,

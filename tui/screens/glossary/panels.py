@@ -17,7 +17,7 @@ ENTRIES: Final = (
       "A room is a named process with stored state. Each room runs once, on the node that the ring assigns.",
       describe_room_count,
       figure="rooms"),
-    E(("mailbox",), "The number of requests that wait in this node's busiest room.", screens=_ROOMS),
+    E(("queued", "mailbox"), "The number of requests that wait in this node's busiest room.", screens=_ROOMS),
     E(("requests/s",), "The requests that this node's rooms handle per second.", screens=_ROOMS),
     E(("running",), "The room runs on this node and handles requests.", screens=_ROOMS),
     E(("duplicate",),

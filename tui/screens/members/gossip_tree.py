@@ -76,7 +76,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
     membership = agreement(scene.view, scene.now)
 
     def find_latest_change() -> MembershipChange | None:
-        failed = {incident.subject for incident in scene.view.incidents if not incident.ended}
+        failed = {n for each in scene.view.incidents if not each.ended for n in each.subjects}
         ignored = suspected_by_majority(membership.subjects, membership.observers)
         changes = [
             _membership_change_of(scene, membership, name, ignored) for name in membership.subjects

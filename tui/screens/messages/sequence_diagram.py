@@ -70,9 +70,12 @@ def choose_lanes(scene: Scene, diagram: SequenceDiagram, width: int) -> tuple[La
 def _split_side_by_node(scene: Scene, diagram: SequenceDiagram) -> dict[NodeId, int]:
     """Return each node's side of a network split. The side on which the trace starts comes first.
 
-    The result is empty if a traced message crossed between the sides, because the trace then
-    predates the split.
+    The result is empty if the trace predates the split: it ended earlier, or one of its messages
+    crossed between the sides.
     """
+    split_at = max((each.began for each in scene.view.incidents if each.sides), default=0)
+    if all(row.fact.at < split_at for row in diagram.rows):
+        return {}
     first = next((row.fact.node for row in diagram.rows), None)
     groups = sorted(sides(scene.view, scene.now), key=lambda group: first not in group)
     side_of = {name: side for side, group in enumerate(groups) for name in group}

@@ -132,7 +132,7 @@ def _availability_claim(scene: Scene) -> MeasuredClaim | None:
     if load is None or load.answered < 0:
         return None
     share = _format_share(load.answered)
-    text = f"{share} of operations served"
+    text = f"{share} served after retries"
     refused = success_rate_if_low(scene.view, scene.now)
     if refused is not None:
         recent = (

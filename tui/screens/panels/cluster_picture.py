@@ -43,6 +43,7 @@ from tui.screens.panels.ring_state import (
     shorten,
 )
 from tui.status.details.key_detail import key_in_facts
+from tui.status.health.incidents import one_way_text
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of, leaders, master_status_of
 from tui.status.state.placement import (
@@ -56,8 +57,9 @@ from tui.status.state.placement import (
     ring_health,
     slot_range,
 )
+from tui.status.state.sides import network_sides, one_way_cuts
 from tui.status.state.system import engine_info
-from tui.view.format import counted, joined, share_of_keys, short_number, slot_percent
+from tui.view.format import counted, joined, listed, share_of_keys, short_number, slot_percent
 from tui.view.memo import IdentityCache
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
@@ -82,6 +84,7 @@ _MESH_NODES_MAX: Final = 8
 """With more peers than this, only the links of the selected node are drawn."""
 _RANGES_MAX: Final = 24
 """With more ranges than this, ownership is too fragmented to label each range with its owner."""
+_ARROWS_MAX: Final = 4
 DRAWING_MIN: Final = (16, 5)
 """Columns and rows below which the panel shows only its title and status."""
 
@@ -130,6 +133,10 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
+    if cuts := one_way_cuts(scene.view):
+        # The direction of the cut matters more than the messages that are replayed.
+        arrows = tuple(Arrow(*link, "cut", "bad", lost=True) for link in cuts[:_ARROWS_MAX])
+        entries.insert(0, [(one_way_text(cuts), "bad")])
     paint_border(frame, box, summary, entries, tab)
     paint_picture(frame, scene, box.inset(1, 1), summary, location, arrows=arrows)
 
@@ -213,7 +220,7 @@ def summarise(scene: Scene) -> ClusterSummary:
     health = ring_health(scene.view, ring, state.membership)
     # In a split, each side removes the other, which is not a rebalancing of the cluster.
     move = None if state.membership.network_groups else recent_move(scene.view, ring, scene.now)
-    choices = scene.selected, scene.colour, scene.glyphs
+    choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items())
     return _SUMMARIES.of(
         (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
     )
@@ -222,7 +229,7 @@ def summarise(scene: Scene) -> ClusterSummary:
 def _summarise_ring(
     scene: Scene, ring: RingTable, health: RingHealth, move: RingMove | None
 ) -> ClusterSummary:
-    by_node = partitions_by_node(ring)
+    by_node = ring_state(scene).owned
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
@@ -427,6 +434,13 @@ def ring_conflict_legend(scene: Scene) -> list[StyledText]:
         return []
     tables = [ring for name in state.membership.observers if (ring := nodes[name].ring) is not None]
     other = sum(table.digest != state.table.digest for table in tables)
+    if other and (sides := network_sides(scene.view, scene.now)):
+        names = [n for side in sides if side.ring == state.table for n in side.nodes]
+        rest = [n for side in sides for n in side.nodes if n not in names]
+        if names and rest:
+            return [[(f"ring of {listed(names, 3)}", "warn")]] + [
+                [(f"select {rest[0]} for the other", "muted")]
+            ] * scene.takes_keys
     verb = "uses" if other == 1 else "use"
     return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []
 

@@ -146,7 +146,8 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
             filling.setdefault(obstacle, []).append(node)
     for (reason, refused), nodes in filling.items():
         verb = "copies" if len(nodes) == 1 else "copy"
-        count = counted(sum(node.filling for node in nodes), "more partition")
+        unit = "more partition" if len(nodes) == 1 else "more replica"
+        count = counted(sum(node.filling for node in nodes), unit)
         event = f"{joined([node.name for node in nodes])} {verb} {count}{f': {reason}' if reason else ''}"
         due.append(
             (now + _UNSCHEDULED_US, Forecast(WRITABLE, event))

@@ -25,6 +25,7 @@ from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.parts import paint_master_mark, state_glyph
+from tui.screens.panels.ring_state import ring_state
 from tui.status.details.detail_labels import display_label
 from tui.status.details.node_detail import master_label_of
 from tui.status.state.agreement import Agreement, agreement, is_live, is_node_monitored
@@ -32,7 +33,6 @@ from tui.status.state.coverage import (
     NodeState,
     common_ring,
     has_left,
-    replicas_per_member,
     state_of,
 )
 from tui.status.state.masters import architecture_of
@@ -83,7 +83,8 @@ def summarize_members(scene: Scene, name_width: int) -> Members:
     partitioned = ring is not None and ring.partitions > 1 and architecture_of(view) not in _ELECTED
     short = abbreviate_names(view.nodes, name_width)
     labels = {name: short.get(name) or _truncate_start(name, name_width) for name in view.nodes}
-    replicas = replicas_per_member(ring) if ring and partitioned else {}
+    owned = ring_state(scene).owned if partitioned else {}
+    replicas = {name: len(partitions) for name, partitions in owned.items()}
     has_masters = architecture_of(view) != "masterless" or any(
         node.rule.leads or node.rule.master for node in view.nodes.values()
     )

@@ -78,9 +78,9 @@ def ownership_panel_size(scene: Scene) -> tuple[int, int]:
     state = ring_state(scene)
     if state.table is None:
         return 0, len(state.states) + 3
-    labels = node_labels(state.table.members, _LABEL_MAX)
+    labels = node_labels(tuple(state.owned), _LABEL_MAX)
     width = max(map(text_width, labels.values()), default=0) + state.table.partitions + 4
-    return width, len(state.table.members) + 3
+    return width, len(state.owned) + 3
 
 
 def paint_ownership_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -95,7 +95,7 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     if ring is None:
         paint_roles_panel(frame, scene, box)
         return
-    labels = node_labels(ring.members, _LABEL_MAX)
+    labels = node_labels(tuple(state.owned), _LABEL_MAX)
     left = max(map(text_width, labels.values()), default=0) + 1
     width, height = box.width - 3, box.height - 2  # The table also uses the right margin.
     room = max(1, width - left)
@@ -118,6 +118,8 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     names = choose_visible_nodes(scene, members, height - 1, marked.replicas if marked else ())
     rows = tuple(_row(scene, state, ring, name, labels[name]) for name in names)
     notes = _caption_variants(ring, grid, len(members) - len(names))
+    if len(names) == len(members) and state.owned != partitions_by_node(ring):
+        notes = "Each side has its own ring, and a row shows the node's own.", "one ring per side"
     partition = marked.partition if marked else None
     table = _draw_table(grid, rows, partition, notes, scene.glyphs, width, height)
     frame.paste(table, box.x + 2, box.y + 1)
@@ -126,7 +128,7 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
 
 
 def _row(scene: Scene, state: RingState, ring: RingTable, name: NodeId, label: str) -> _Row:
-    node, owned = scene.view.nodes.get(name), partitions_by_node(ring)[name]
+    node, owned = scene.view.nodes.get(name), state.owned[name]
     copied = owned - primary_partitions_by_node(ring)[name] if ring.led else frozenset[int]()
     filling = frozenset(node.filling_partitions if node else ())
     return _Row(name, label, state.conditions[name], name == scene.selected, owned, copied, filling)

@@ -15,9 +15,15 @@ from tui.draw.node_box import Condition
 from tui.scene import Scene
 from tui.screens.panels.followed import followed_key
 from tui.status.state.agreement import Agreement, agreement
-from tui.status.state.coverage import NodeState, StateName, common_ring, node_states
+from tui.status.state.coverage import NodeState, StateName, common_ring, node_states, side_ring
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import Location, fallbacks, locate_key, locate_partition
+from tui.status.state.placement import (
+    Location,
+    fallbacks,
+    locate_key,
+    locate_partition,
+    owned_partitions,
+)
 from tui.status.state.system import engine_info
 from tui.view.format import abbreviate_names
 from tui.view.memo import IdentityCache
@@ -44,25 +50,33 @@ _UNKNOWN: Final = NodeState("silent", 0, 0)
 
 class RingState(NamedTuple):
     table: RingTable | None
-    """The ownership table that most nodes use. None if the cluster doesn't partition its keys."""
+    """The ownership table that most nodes use, or in a split that of the selected node's side. None if
+    the cluster doesn't partition its keys.
+    """
     has_ring: bool
     """Whether the table is drawn as a ring. It is not if one master is in charge of all keys."""
     membership: Agreement
     states: dict[NodeId, NodeState]
     """Every node that hasn't left, and every member of the table."""
     conditions: dict[NodeId, Condition]
+    owned: dict[NodeId, frozenset[int]]
+    """The partitions of each node that has a place in a ring, according to its own side."""
 
 
 _STATES: Final = IdentityCache[RingState](2)
 
 
 def ring_state(scene: Scene) -> RingState:
-    return _STATES.get(scene.view, scene.now, lambda: _compute_ring_state(scene))
+    groups = agreement(scene.view, scene.now).network_groups
+    side = next((group for group in groups if scene.selected in group), ())
+    return _STATES.get(scene.view, (scene.now, side), lambda: _compute_ring_state(scene, side))
 
 
-def _compute_ring_state(scene: Scene) -> RingState:
-    view = scene.view
+def _compute_ring_state(scene: Scene, side: tuple[NodeId, ...]) -> RingState:
+    view, membership = scene.view, agreement(scene.view, scene.now)
     table = common_ring(view.nodes, scene.now)
+    if table is not None and not table.led:
+        table = side_ring(view.nodes, side, scene.now) or table
     if table is not None and (not table.owners or table.undivided):
         table = None
     members = dict.fromkeys(table.members if table else ())
@@ -77,7 +91,8 @@ def _compute_ring_state(scene: Scene) -> RingState:
         for name, state in states.items()
     }
     has_ring = table is not None and (table.led or architecture_of(view) == "masterless")
-    return RingState(table, has_ring, agreement(view, scene.now), states, conditions)
+    owned = owned_partitions(view, table, membership) if table is not None else {}
+    return RingState(table, has_ring, membership, states, conditions, owned)
 
 
 def master_term(scene: Scene) -> str:

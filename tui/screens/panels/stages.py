@@ -1,8 +1,8 @@
 """The stages of an incident as the screens present them: names, states, figures and explanations.
 
-All times come from the incident record (`cluster.analysis.incidents.model`) without adjustment. Stages
-can therefore overlap, and a later stage can finish before an earlier one. In a network split, the stage
-Dead ends when the last node across the split has declared the subject dead.
+All times come from the incident record (`cluster.analysis.incidents.model`). Stages can therefore overlap,
+and a later stage can finish before an earlier one, except that Converged is last. Only the stages that the
+cluster's architecture has are shown.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ from cluster.analysis.incidents.model import (
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
-from tui.keys import BY_ACTION, is_available, start_target
+from tui.keys import BY_ACTION, is_available, start_target, undo_order
 from tui.names import Action
 from tui.scene import Scene
 from tui.status.health.incidents import found_silent
 from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.coverage import gone
 from tui.status.state.masters import architecture_of
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_operator_advice
@@ -106,6 +107,18 @@ _TERMS_WITHOUT_SUSPICION: Final[dict[StageName, StageTexts]] = {
         "Reroute", ("members follow the leader", "members follow", "follow"),
         "Another node has replaced {node} as leader. The stage ends when every live node follows it."),
 }
+_SPLIT_EXPLANATIONS: Final[dict[StageName, str]] = {
+    "silent": "No packet passes between the sides, but no probe has timed out yet.",
+    "suspected": "Each side suspects the other. A node can't distinguish a split from a failure.",
+    "dead": "Each side declares the other dead. The stage ends when every node has done so.",
+    "hints": "Each side stores its writes for the other side as hints, until the network is healed.",
+    "rebuilt": "The side with a majority removes the other nodes from its ring, and rebuilds their "
+        "replicas. A minority keeps the old ring.",
+    "back": "The sides rejoin when the network is healed and every node has marked the others as alive.",
+    "returned": "The sides exchange their hints and return to one ring. Concurrent writes become "
+        "siblings, and duplicate rooms are merged.",
+    "trees clean": "The replicas on both sides compare their Merkle trees, and repair the keys that differ.",
+}
 # fmt: on
 REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
     "hints": "hints",
@@ -116,7 +129,7 @@ REQUIRED_FIGURE: Final[dict[StageName, ReportedFigure]] = {
 """The stages that repair replicas, each with the figure that an external system must report for it."""
 _COUNTED_NOUNS: Final[dict[StageName, tuple[str, str]]] = {
     "hints": ("hint", "stored"),
-    "rebuilt": ("partition", "rebuilt"),
+    "rebuilt": ("replica", "rebuilt"),
     "returned": ("hint", "delivered"),
 }
 _DECLARED: Final = IdentityCache[dict[NodeId, int]](8)
@@ -127,31 +140,16 @@ def displayed_incident(scene: Scene) -> Incident | None:
 
     The first choice is the selected node's ongoing incident. The second is the latest ongoing
     incident, and the third is the latest finished one.
-
-    A network split causes one incident per node. Once all have ended, the incident that ended last
-    represents the split.
     """
     ongoing = [each for each in scene.view.incidents if not each.ended]
-    selected = [each for each in ongoing if each.subject == scene.selected]
+    selected = [each for each in ongoing if scene.selected in each.subjects]
     candidates = selected or ongoing or scene.view.incidents
     if not candidates:
         return None
     latest = candidates[-1]
     if not ongoing and any(each.began > latest.ended for each in scene.view.observed.recoveries):
         return None  # A later recovery is shown, whose node was never marked as dead.
-    if ongoing or latest.fault != "partition":
-        return latest
-    return max(reversed(incidents_with_same_cause(scene, latest)), key=lambda each: each.ended)
-
-
-def incidents_with_same_cause(scene: Scene, incident: Incident) -> list[Incident]:
-    """Return all incidents that the same network split caused. For any other fault, return only the
-    given incident.
-    """
-    if incident.fault != "partition":
-        return [incident]
-    cause = incident.fault, incident.began
-    return [each for each in scene.view.incidents if (each.fault, each.began) == cause]
+    return latest
 
 
 def is_total_outage(scene: Scene) -> bool:
@@ -202,21 +200,46 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     else:
         advised = with_operator_advice(scene.view, incident)
         stages = [advised.stage(name) for name in names]
-        if incident.fault == "partition" or engine_info(scene.view) is not None:
+        if not incident.sides and (incident.fault == "partition" or engine_info(scene.view)):
             stages = [
                 _dead_stage_for_split(scene, incident, s) if s.name == "dead" else s for s in stages
             ]
     architecture = architecture_of(scene.view)
-    if architecture == "masterless" or engine_info(scene.view) is not None:
+    if architecture != "masterless" and engine_info(scene.view) is None:
+        stages = [stage for stage in stages if stage.name not in REQUIRED_FIGURE]
+        if architecture in ("failover", "majority"):
+            stages.insert(names.index("dead") + 1, _failover_stage(scene, incident))
+    if incident is None:
         return stages
-    stages = [stage for stage in stages if stage.began or stage.name not in REQUIRED_FIGURE]
-    if architecture in ("failover", "majority"):
-        stages.insert(names.index("dead") + 1, _failover_stage(scene, incident))
-    return stages
+    corrected: dict[StageName, IncidentStage] = {}
+    if _lacks_spare_node(scene, incident):
+        corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
+    # An election and the stages that an adapter measures are not a part of the incident record.
+    measured = [r.stages for r in scene.view.observed.recoveries if r.subject == incident.subject]
+    if incident.stage("one view").ended and (
+        any(stage.open for stage in stages)
+        or any(stage.state == "running" for each in measured for stage in each)
+    ):
+        corrected["one view"] = IncidentStage("one view")
+    return [corrected.get(stage.name, stage) for stage in stages]
+
+
+def _lacks_spare_node(scene: Scene, incident: Incident) -> bool:
+    """Return whether too few nodes remain to take over any replica of the incident's nodes."""
+    if incident.stage("rebuilt").count or engine_info(scene.view) is not None:
+        return False
+    rings = {
+        n.ring.digest: n.ring for n in scene.view.nodes.values() if n.ring is not None
+    }.values()
+    remaining = {name for ring in rings for name in ring.members}.difference(incident.subjects)
+    if not incident.ended:
+        remaining.difference_update(gone(scene.view, agreement(scene.view, scene.now)))
+    return len(remaining) < max((ring.replicas for ring in rings), default=0)
 
 
 def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage) -> IncidentStage:
-    """Return an incident's Dead stage with its end time corrected for a network split.
+    """Return an incident's Dead stage with its end time corrected for a network split. Only
+    external systems and earlier releases record a split as one incident for each node.
 
     The corrected stage ends when the last node on the other side declared the affected node dead.
     The recorded stage also waits for the nodes on the affected node's own side, which never declare
@@ -226,10 +249,7 @@ def _dead_stage_for_split(scene: Scene, incident: Incident, stage: IncidentStage
     if not stage.began:
         return stage
     membership = agreement(view, scene.now)
-    cut_off = {each.subject for each in incidents_with_same_cause(scene, incident)}
-    side = next(
-        (side for side in membership.sides if stage.open and incident.subject in side), cut_off
-    )
+    side = next((side for side in membership.sides if stage.open and incident.subject in side), ())
     others = [name for name in membership.observers if name not in side]
     if len(side) < 2 or not others:
         return stage
@@ -281,7 +301,7 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
-    affected = {each.subject for each in incidents_with_same_cause(scene, incident)}
+    affected = incident.subjects
     if previous is None or previous.node not in affected:
         healed = incident.stage("back").began or scene.now
         successors = [r for r in successors if r.node in affected and r.began < healed]
@@ -304,6 +324,11 @@ def stage_texts(scene: Scene, name: StageName) -> StageTexts:
     if has_suspect_state(scene.view):
         return TERMS[name]
     return _TERMS_WITHOUT_SUSPICION.get(name, TERMS[name])
+
+
+def stage_explanation(scene: Scene, incident: Incident, name: StageName) -> str:
+    explanation = stage_texts(scene, name).explanation.format(node=incident.subject)
+    return _SPLIT_EXPLANATIONS.get(name, explanation) if incident.sides else explanation
 
 
 def stage_titles(scene: Scene, stages: list[IncidentStage]) -> list[str]:
@@ -380,7 +405,8 @@ def describe_stage_wait(
     The text follows the words "waiting for". If there are more than `limit` nodes, the text gives
     their number instead of their names. `suspects` says whether the system has a suspect state.
     """
-    node, nodes = incident.subject, joined(stage.wait_nodes, limit)
+    node = "the other side" if incident.sides else incident.subject
+    nodes = joined(stage.wait_nodes, limit)
     state = "dead" if stage.name == "dead" else "alive"
     texts = {
         "detection": f"a node to suspect {node}"
@@ -388,7 +414,7 @@ def describe_stage_wait(
         else f"a peer to notice that {node} is down",
         "refutation": f"{node} to respond",
         "gossip": f"{nodes} to mark {node} as {state}",
-        "hints-stored": f"{node} to return",
+        "hints-stored": "the heal" if incident.sides else f"{node} to return",
         "hints-delivered": f"hints from {nodes}",
         "ring-removal": f"{nodes} to remove {node} from the ring",
         "same-ring": "all nodes to use the same ring",
@@ -436,6 +462,8 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
     if not scene.takes_keys or not is_available(BY_ACTION[action], replace(scene, selected=node)):
         return None
+    if action == "undo" and undo_order(scene) != "reconnect":
+        return None
     if action == "undo":
         return Remedy(key, "heal the network", ("u heals the network", "u heals"))
     if node != (start_target(scene.view, scene.selected) if action == "start" else scene.selected):
@@ -473,4 +501,6 @@ def fault_label(scene: Scene, incident: Incident) -> str:
     node = scene.view.nodes.get(incident.subject)
     if node is not None and node.telling is not None and _kept_responding(node, incident):
         unknown = "{} found cut off" if found_silent(scene.view, incident) else "{} cut off"
+    if incident.sides and incident.fault != "isolate":
+        return "split"
     return _FAULT_LABELS.get(incident.fault, unknown).format(incident.subject)

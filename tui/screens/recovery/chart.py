@@ -35,7 +35,6 @@ from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.stages import (
     describe_stage_wait,
     ended_before_first_poll,
-    incidents_with_same_cause,
     stage_count_texts,
     stage_state,
     stage_symbol,
@@ -50,7 +49,7 @@ from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.view.format import counted, duration, joined, with_verb
+from tui.view.format import counted, duration, joined
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series
 from tui.view.text_width import text_width
@@ -115,13 +114,6 @@ def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[
     }
 
 
-def incident_cause_key(incident: Incident) -> tuple[str, int, str]:
-    """Return a key that identifies an incident's cause. All incidents from the same network split
-    have the same key.
-    """
-    return incident.fault, incident.began, "" if incident.fault == "partition" else incident.subject
-
-
 def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     """Return a note that explains why not all nodes declare a node dead during a network split: the
     nodes on its own side can still reach it.
@@ -130,16 +122,8 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     have marked the node as dead.
     """
     subject = incident.subject
-    if stage.name != "dead":
+    if stage.name != "dead" or not stage.open or incident.sides:
         return ""
-    if not stage.open:
-        cause = incident_cause_key(incident)
-        affected = [i.subject for i in scene.view.incidents if incident_cause_key(i) == cause]
-        same_side = [name for name in affected if name != subject]
-        # A node on the subject's side can end the stage, but only after the split has healed.
-        if not same_side or not (stage.overtaken or stage.witness in same_side):
-            return ""
-        return f"{with_verb(same_side, 'was', 'were')} on the same side"
     membership = agreement(scene.view, scene.now)
     side = next((side for side in membership.sides if subject in side), ())
     same_side = [name for name in side if name != subject]
@@ -170,7 +154,7 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
     if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
-        return ["not needed"], "faint"
+        return [stage.waiting_on or "not needed"], "faint"
     amount = " ".join(stage_count_texts(stage)).strip()
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
@@ -187,12 +171,11 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
     if stage.overtaken:
         failed_again = incident.interrupted and stage.ended == incident.ended
         end = "until it failed again" if failed_again else "until it returned"
+        end = "until the heal" if incident.sides and not failed_again else end
     elif stage.name == "promoted":
         end = f"{stage.witness} became master"
-    elif amount and stage.name != "rebuilt" and len(incidents_with_same_cause(scene, incident)) > 1:
-        return [f"{amount} {'for' if stage.name == 'hints' else 'to'} {incident.subject}"], "muted"
     elif stage.name == "hints":
-        end = "sent to new replicas" if incident.removed else ""
+        end = "sent to new replicas" if incident.removed and not incident.sides else ""
     else:
         end = f"seen by {stage.witness}" if stage.witness else ""
     return [", ".join(filter(None, (amount or _milestone_text(stage, incident), end)))], "muted"
@@ -323,7 +306,9 @@ def paint_chart(
             )
             _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
         else:
-            limit = 0 if split_side_note(scene, incident, incident.stage(stage.name)) else limit
+            # In a split, each node has its own timeout, so the time of gossip is no bound.
+            is_split = incident.sides or split_side_note(scene, incident, incident.stage("dead"))
+            limit = 0 if is_split and stage.name == "dead" else limit
             _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
             if not ended_before_first_poll(scene, incident, stage):
                 _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
@@ -549,10 +534,10 @@ def _split_impact_metrics(
     its own row.
     """
     elects = architecture_of(scene.view) in ("failover", "majority")
-    if incident.fault != "partition" or not elects:
+    if not incident.sides or not elects:
         return []
     rows: list[Cost] = []
-    cut_off, replicas = len(incidents_with_same_cause(scene, incident)), len(samples[-1].served) - 1
+    cut_off, replicas = len(incident.subjects), len(samples[-1].served) - 1
     healed = incident.stage("back").began or incident.ended
 
     def split_indicator(sample: ClusterSample) -> float:

@@ -42,7 +42,6 @@ from tui.screens.panels.stages import (
     ended_before_first_poll,
     fault_label,
     incident_stages,
-    incidents_with_same_cause,
     is_end_time_unknown,
     recent_incident,
     stage_count_texts,
@@ -53,6 +52,7 @@ from tui.screens.panels.stages import (
     suggest_remedy,
 )
 from tui.screens.panels.stages import format_stage_duration as stage_duration
+from tui.screens.recovery.sides import split_row
 from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import stage_progress
@@ -84,7 +84,9 @@ def paint_incident_panel(
     """
     stages, due = incident_stages(scene, incident), upcoming_events(scene)
     strip_rows = 2 if box.height >= 5 else 1 if box.height >= 4 else 0
-    later = _countdowns_first(due)[max(1, box.height - 2 - strip_rows) :]
+    has_countdown = any(each.left >= 0 for each in due)
+    split = split_row(scene, incident, box.width - 4) if tab and not has_countdown else ""
+    later = _countdowns_first(due)[0 if split else max(1, box.height - 2 - strip_rows) :]
     legend = _later_forecasts(later, box.width - 6)
     recovery = shown_recovery(scene, incident, recent=True)
     status, role = _border_status(
@@ -109,7 +111,9 @@ def paint_incident_panel(
         needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
         strip, rest = inner.split_top(strip_rows)
         _paint_stage_row(frame, scene, strip, incident, stages, due, recovery)
-        if running and running[0].detail and not due and not needs_action:
+        if split:
+            frame.text(rest.x, rest.y, split)
+        elif running and running[0].detail and not due and not needs_action:
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
         else:
             paint_forecasts(frame, scene, rest, incident, stages, due)
@@ -188,7 +192,8 @@ def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
             brief = f"{mark} recovered {duration(recovery)} after its return"
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark} recovered"]
     else:
-        result = f"replaced after {took}" if incident.removed else f"ended after {took}"
+        verb = "replaced" if incident.stage("rebuilt").count else "removed"
+        result = f"{verb if incident.removed else 'ended'} after {took}"
     return [f"{fault_label(scene, incident)} · {result}", result]
 
 
@@ -344,23 +349,13 @@ def _stage_captions(
     if incident is None:
         return stage_texts(scene, stage.name).captions, "faint"
     if stage.skipped:
-        return ("not needed", "skipped"), "faint"
+        return (stage.waiting_on or "not needed", "skipped"), "faint"
     if ended_before_first_poll(scene, incident, stage):
         return ("not measured", "earlier"), "muted"
     if is_end_time_unknown(stage):
         return ("each side",), "muted"
     if stage.began:
         took, (amount, _) = stage_duration(scene, stage), stage_count_texts(stage)
-        if (
-            amount
-            and stage.name != "rebuilt"
-            and len(incidents_with_same_cause(scene, incident)) > 1
-        ):
-            # Other panels count the hints for all nodes of the split.
-            own = f"{amount} for {incident.subject}", f"{stage.count:,} for {incident.subject}"
-            if stage.ended:
-                return (*(f"{took}, {text}" for text in own), took), "muted"
-            return (*own, took), "warn"
         if stage.ended:
             return (f"{took}, {amount}" if amount else took, took), "muted"
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"

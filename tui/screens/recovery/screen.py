@@ -26,15 +26,16 @@ from tui.screens.panels.stages import (
     displayed_incident,
     fault_label,
     incident_stages,
-    stage_texts,
+    stage_explanation,
     stage_titles,
 )
 from tui.screens.panels.wrapping import wrap
-from tui.screens.recovery.chart import clauses_that_fit, incident_cause_key, paint_chart, stage_note
+from tui.screens.recovery.chart import clauses_that_fit, paint_chart, stage_note
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
+from tui.screens.recovery.sides import paint_split_panel, split_lines, split_row
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
-from tui.status.text.incident_summary import summary, what_happened
+from tui.status.text.incident_summary import headline
 from tui.view.format import counted, duration
 
 FULL_WIDTH: Final = 100
@@ -84,11 +85,17 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         text, measured = lower.split_left(lower.width - min(CLAIMS_WIDTH, lower.width // 2 + 6))
     _paint_chart_panel(frame, scene, chart, incident, stages)
     _paint_claims(frame, scene, measured)
+    title, lines = split_lines(scene, incident)
+    if lines:
+        rows = len(lines) + 2
+        panel, text = text.split_top(rows if text.height >= rows + 4 else text.height)
+        paint_split_panel(frame, panel, title, lines)
     others = _other_incidents(scene, incident)
     if incident is not None and others and text.height >= 8:
         text, history = text.split_bottom(max(3, min(len(others) + 2, text.height - 6)))
         _paint_incidents(frame, scene, paint_panel(frame, history, "Other incidents"), others)
-    _paint_explanation(frame, scene, text, incident, stages)
+    if text.height:
+        _paint_explanation(frame, scene, text, incident, stages)
     return frame
 
 
@@ -102,6 +109,8 @@ def _paint_compact_layout(
     """
     due = upcoming_events(scene)
     waits = _describe_pending_waits(scene, incident, stages, body.width - 4)
+    if split := split_row(scene, incident, body.width - 4):
+        waits = [(split, ""), *waits[-1:]]
     needed = 2 + max(1, len(due)) + len(waits)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     chart, rest = body.split_top(min(chart_rows, max(body.height - needed, body.height // 2 + 1)))
@@ -133,15 +142,17 @@ def _paint_chart_panel(
 ) -> None:
     status, subtitle, legend = ["no incident yet"], "", []
     if incident is not None:
-        causes = list(dict.fromkeys(map(incident_cause_key, scene.view.incidents)))
+        incidents = scene.view.incidents
         title = f"{fault_label(scene, incident)} at {clock(scene, incident.began, 2)}"
-        position = f"incident {causes.index(incident_cause_key(incident)) + 1} of {len(causes)}"
-        status = [f"{position}: {title}" if len(causes) > 1 else title, title]
+        position = f"incident {incidents.index(incident) + 1} of {len(incidents)}"
+        status = [f"{position}: {title}" if len(incidents) > 1 else title, title]
         subtitle = "on one time axis"
         if runs := comparable_incidents(scene.view.incidents, incident):
             legend.append(f"earlier: median of {counted(len(runs), 'similar incident')}")
     if (engine := engine_info(scene.view)) is not None:
         legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
+    else:
+        legend.append("bound: the longest time that the settings allow")
     if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
         legend.insert(0, f"{counted(omitted, 'stage')} not in view")
     entries = [[(text, "muted")] for text in legend]
@@ -180,15 +191,12 @@ def _explain_stage_or_outcome(
         return "How recovery works", [(text, "muted")]
     titles, index = stage_titles(scene, stages), current_stage_index(stages)
     if incident.ended:
-        outcome = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}."
+        outcome = f"{headline(incident, scene.now)}."
         return "Outcome", [(outcome, ""), *_out_of_order_note(scene, stages, titles)]
-    text = stage_texts(scene, stages[index].name).explanation.format(node=incident.subject)
+    text = stage_explanation(scene, incident, stages[index].name)
     title = f"{'Now' if stages[index].open else 'Next'}: {titles[index]}"
     others = [
-        (
-            f"{name}: {stage_texts(scene, stage.name).explanation.format(node=incident.subject)}",
-            "faint",
-        )
+        (f"{name}: {stage_explanation(scene, incident, stage.name)}", "faint")
         for stage, name in zip(stages, titles, strict=True)
         if stage is not stages[index] and (stage.open or stage.wait_code)
     ]
@@ -269,7 +277,7 @@ def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incid
     for y, incident in enumerate(incidents[max(0, len(incidents) - box.height) :], start=box.y):
         x = frame.text(box.x, y, clock(scene, incident.began, 0), "faint")
         frame.hit(box.x, y, x - box.x, 1, Jump("recovery", incident.subject, at=incident.ended))
-        text = f"{incident.subject} {what_happened(incident)}: {summary(incident, scene.now)}"
+        text = headline(incident, scene.now)
         frame.text(
             x + 2, y, clauses_that_fit(text, box.right - x - 2), "" if incident.ended else "warn"
         )

@@ -38,9 +38,11 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
     ring = state.table
     if ring is None:
         return
-    owned = partitions_by_node(ring)
+    owned = state.owned
     total = sum(map(len, owned.values()))
     status = [f"{total} in all, mean {total / max(1, len(owned)):.1f}", f"{total} in all"]
+    if owned != partitions_by_node(ring):
+        status = ["in the ring of each node's side", "one ring per side"]
     title = "Slots per node" if ring.slots else "Replicas per node"
     inner = paint_panel(frame, box, title, status=[] if ring.slots else status)
     if inner.width < 26 or inner.height < 1:
@@ -87,9 +89,10 @@ def _paint_share_bars(
     predicted_counts: dict[NodeId, int],
 ) -> int:
     """Draw a bar per node, and return the number of rows used."""
-    state, owned = ring_state(scene), partitions_by_node(ring)
+    state = ring_state(scene)
+    owned = state.owned
     names = choose_visible_nodes(scene, members, box.height, ())
-    labels = node_labels(ring.members, 10)
+    labels = node_labels(tuple(owned), 10)
     left = box.x + max(map(text_width, labels.values()), default=0) + 1
     room = box.right - left - _FIGURES_WIDTH - 1
     most = max([1, *map(len, owned.values()), *predicted_counts.values()])
@@ -107,7 +110,7 @@ def _paint_share_bars(
         else:
             x = frame.text(left, y, block * solid, "selection" if selected else "band")
             frame.text(x, y, (block if scene.colour else "▒") * (expected - solid), "warn")
-        figures = _format_replica_share(ring, name, complete, predicted_counts)
+        figures = _format_replica_share(ring, name, count, complete, predicted_counts)
         frame.runs(box.right - sum(len(text) for text, _ in figures), y, figures)
         frame.hit(box.x, y, box.width, 1, name)
     if len(names) == len(members):
@@ -120,10 +123,8 @@ def _paint_share_bars(
 
 
 def _format_replica_share(
-    ring: RingTable, name: NodeId, complete: int, predicted_counts: dict[NodeId, int]
+    ring: RingTable, name: NodeId, count: int, complete: int, predicted_counts: dict[NodeId, int]
 ) -> StyledText:
-    owned = partitions_by_node(ring)
-    count = len(owned[name])
     if ring.led:
         role = "master" if primary_partitions_by_node(ring)[name] else "replica"
         return [(f"{count / ring.partitions:.0%} ", ""), (f"{role:<7}", "muted")]

@@ -73,7 +73,7 @@ def _state_text_and_colour(
     if not node_up:
         return f"{glyphs.silent} node down", "bad"
     if duplicate and instance.state == "serving":
-        return "2 duplicate", "bad"
+        return f"{SETS[scene.glyphs].suspect} duplicate", "bad"
     if instance.superseded_at:
         return f"{glyphs.left} superseded", "warn"
     if instance.state == "serving":
@@ -204,7 +204,8 @@ def paint_moves_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the Moves panel, which shows rooms that are moving between nodes and their downtime. The
     panel also lists recoveries from failures and recent room events.
     """
-    inner = paint_panel(frame, box, "Moves", subtitle="and recoveries")
+    legend = [[("token: grows at each start; the highest wins", "muted")]]
+    inner = paint_panel(frame, box, "Moves", subtitle="and recoveries", legend=legend)
     recoveries = [
         recovery for recovery in scene.view.rooms.recoveries
         if recovery.began <= scene.now and (recovery.times or recovery.basis != "believed dead")

@@ -114,7 +114,7 @@ def room_style(
         case "behind":
             return glyphs.left, "faint"
         case "twin":
-            return "2", "bad"
+            return glyphs.suspect, "bad"
         case "failed":
             return glyphs.dead, "bad"
 
@@ -305,7 +305,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
     caption = first_fitting((filtered_out or detail.caption,), cells_width + gutter)
     frame.text(x, inner.y, caption, "notice" if filtered_out else "muted")
     for heading, offset in (
-        (("rooms", 21), ("mailbox", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
+        (("rooms", 21), ("queued", 12), ("requests/s", 0)) if wide else (("rooms", 0),)
     ):
         frame.right(inner.right - offset, inner.y, heading, "muted")
     placed: dict[NodeId, RoomLane] = {}
@@ -350,7 +350,7 @@ def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
         [(shape, shape_role), (f" {word}", "muted")]
         for shape, shape_role, word in (
             (glyphs.alive, "good", "running"),
-            ("2", "bad", "duplicate"),
+            (glyphs.suspect, "bad", "duplicate"),
             (glyphs.silent, "dead", "node down"),
             (glyphs.joining, "warn", "starting"),
             (glyphs.up + glyphs.down, "accent", "moved"),

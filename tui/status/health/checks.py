@@ -418,7 +418,9 @@ def check_failing_operations(view: ClusterView, membership: Agreement, now: int)
         not nodes
         or membership.network_groups
         or gone(view, membership)
-        or any(incident.ended > now - RECENT_FAILURE_US for incident in view.incidents)
+        or any(
+            max(i.ended, i.stage("back").began) > now - RECENT_FAILURE_US for i in view.incidents
+        )
         or any(node.started_at > now - COPYING_US - RECENT_FAILURE_US for node in nodes)
         or find_secret_mismatch(view, membership, now) is not None
         or (architecture_of(view) != "masterless" and not _fails_despite_master(view, nodes, now))

@@ -17,11 +17,13 @@ from cluster.analysis.incidents.model import (
     StageName,
     total_hints_to_deliver,
 )
+from cluster.analysis.incidents.wait_text import format_transfer_count
 from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import hints_waiting, present, statement
 from tui.status.state.agreement import Agreement, is_live
+from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import (
     FIRST_POLLS_US,
     engine_info,
@@ -56,8 +58,8 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
     texts: list[str] = []
     shorts: list[str] = []
     if total := sum(remaining.values()):
-        count_text = counted(total, "partition")
         receivers = [name for name in remaining if remaining[name]]
+        count_text = format_transfer_count(total, len(receivers))
         texts.append(f"{with_verb(receivers, 'is', 'are')} still receiving {count_text}")
         shorts.append(f"{count_text} {'is' if total == 1 else 'are'} being transferred")
     if total := sum(cancelled.values()):
@@ -99,6 +101,9 @@ def describe_incident(
     detection or recovery. `gone` lists the nodes that are marked as dead or removed, or whose
     process has exited.
     """
+    if incident.sides and not incident.ended:
+        tone: Tone = "warn" if incident.stage("back").began else "bad"
+        return tone, _describe_open_split(now, incident)
     if has_failed_again(view, incident, gone):
         return "bad", _describe_repeated_failure(view, now, membership, incident)
     if incident.ended:
@@ -112,13 +117,25 @@ def describe_incident(
     return "warn", _describe_suspicion(view, now, incident, membership)
 
 
+def _describe_open_split(now: int, incident: Incident) -> list[Finding]:
+    """Describe a split that no node has detected yet, or the merge of its sides."""
+    if not incident.stage("back").began:
+        short = split_sides_text(incident.sides)
+        text = f"{short} ({duration(now - incident.began)})"
+        return [
+            statement("several-failed", text, short, subcode="cut-off", nodes=incident.subjects)
+        ]
+    text = "The split is healed, and the sides are merging"
+    return [statement("node-returning", text, subcode="merging")]
+
+
 def has_failed_again(view: ClusterView, incident: Incident, gone: tuple[NodeId, ...]) -> bool:
     """Return whether a node has failed again after it started to recover from this incident.
 
     Being marked as dead is not sufficient, because all peers can still consider a rejoining node
     dead.
     """
-    if incident.subject not in gone or not incident.stage("back").began:
+    if incident.sides or incident.subject not in gone or not incident.stage("back").began:
         return False
     node = view.nodes.get(incident.subject)
     return incident.returned or (node is not None and node.process == "gone")
@@ -250,6 +267,24 @@ _SHORT_SPLIT_MAX: Final = 60
 """Columns that an 80-column dashboard has for the verdict during a split."""
 
 
+def one_way_text(cuts: Sequence[tuple[NodeId, NodeId]]) -> str:
+    """Describe the (sender, receiver) links that are cut in one direction."""
+    senders, receivers = (list(dict.fromkeys(ends)) for ends in zip(*cuts, strict=True))
+    if len(senders) * len(receivers) > len(cuts):
+        return f"{len(cuts)} links are cut one way"
+    return f"{listed(senders, 3)} cannot send to {listed(receivers, 3)}"
+
+
+def describe_one_way_cuts(view: ClusterView) -> Finding | None:
+    if not (cuts := one_way_cuts(view)):
+        return None
+    text, detail = one_way_text(cuts), "but the other direction works"
+    nodes = [name for link in cuts for name in link]
+    return statement(
+        "links-cut", text, subcode="one-way", nodes=nodes, detail=detail, short_detail=detail
+    )
+
+
 def describe_network_split(
     view: ClusterView, now: int, groups: tuple[tuple[NodeId, ...], ...]
 ) -> list[Finding]:
@@ -278,7 +313,7 @@ def describe_network_split(
     )
     if is_external:
         return [sides]
-    statements = [sides]
+    statements = present(describe_one_way_cuts(view), sides)
     if quorum:
         able = [g for g in groups if len(g) >= quorum]
         unable = [name for group in groups if len(group) < quorum for name in group]
@@ -437,7 +472,7 @@ def _describe_replica_rebuild(
         text += f" ({prefix}down for {duration(now - incident.began)})"
     first = statement("node-removed", text, removal, subcode="rebuilding", nodes=[name, *gone])
     stage = rebuilt if rebuilt.open else last
-    built = f"{counted(rebuilt.count, 'partition')} rebuilt" if rebuilt.count else ""
+    built = f"{counted(rebuilt.count, 'replica')} rebuilt" if rebuilt.count else ""
     if not stage.waiting_on:
         return (
             [first, statement("recovery-progress", built, subcode="rebuilt")] if built else [first]
@@ -523,8 +558,8 @@ def _describe_finished_incident(
     view: ClusterView, now: int, incident: Incident, gone: tuple[NodeId, ...]
 ) -> list[Finding]:
     name = incident.subject
-    related = _incidents_of_same_split(view, incident)
-    took = duration(max(i.ended for i in related) - incident.began)
+    names = [each for each in incident.subjects if not incident.sides or each not in gone]
+    took = duration(incident.ended - incident.began)
     if incident.false_alarm:
         event = {"pause": "was paused", "isolate": "was isolated"}.get(incident.fault, "was silent")
         noticed = incident.stage("suspected").began
@@ -544,17 +579,15 @@ def _describe_finished_incident(
             )
         ]
     if incident.interrupted:
-        text = f"{name} rejoined, and failed again after {took}"
+        text = f"{joined(incident.subjects)} rejoined, and failed again after {took}"
         return [statement("node-gone-again", text, subcode="interrupted", nodes=[name])]
     if not incident.returned:
         count = incident.stage("rebuilt").count
         rebuilt_text = (
-            f"and {counted(count, 'partition was', 'partitions were')} re-replicated"
-            if count
-            else ""
+            f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
         )
-        names = _removed_names(name, gone)
-        age = f"{'' if names == name else name + ' '}down for {duration(now - incident.began)}"
+        removed = _removed_names(name, gone)
+        age = f"{'' if removed == name else name + ' '}down for {duration(now - incident.began)}"
         short = _removed_text(name, gone)
         return [
             statement(
@@ -567,10 +600,10 @@ def _describe_finished_incident(
             )
         ]
     parts: list[str] = []
-    declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts(related)
-    if declared and not any(i.removed for i in related):
+    declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts([incident])
+    if declared and not incident.removed:
         parts.append(f"declared dead after {duration(declared)}")
-    away, recovery = outage_and_recovery(related)
+    away, recovery = outage_and_recovery([incident])
     if recovery and engine_info(view) is not None:
         parts = [f"returned after {duration(away)}", f"recovery took another {duration(recovery)}"]
         brief = [f"Recovery took {duration(recovery)} after an outage of {duration(away)}"]
@@ -580,7 +613,7 @@ def _describe_finished_incident(
     else:
         parts.append(f"returned after {duration(away)}")
         brief = [
-            f"{'It' if len(related) == 1 else 'They'} returned after {duration(away)}",
+            f"{'It' if len(names) == 1 else 'They'} returned after {duration(away)}",
             *hint_outcomes[:1],
         ]
     parts += hint_outcomes
@@ -593,30 +626,17 @@ def _describe_finished_incident(
     if audited:
         parts.append("no acknowledged write lost")
         brief.append("no write lost")
-    back_text = (
-        f"{joined([i.subject for i in related])} {'is' if len(related) == 1 else 'are'} back"
-    )
+    back_text = f"{with_verb(names, 'is', 'are')} back" if names else "The split is healed"
     return [
         statement(
             "node-recovered",
             f"{back_text}: {parts[0]}",
             f"{back_text}. {brief[0]}",
             subcode="audited" if audited else "unaudited",
-            nodes=[i.subject for i in related],
+            nodes=names,
             detail=", ".join(parts[1:]),
             short_detail=f"with {' and '.join(brief[1:])}" if brief[1:] else "",
         )
-    ]
-
-
-def _incidents_of_same_split(view: ClusterView, incident: Incident) -> list[Incident]:
-    """Return all incidents that the same network partition caused, including the given incident."""
-    if incident.fault != "partition":
-        return [incident]
-    return [
-        i
-        for i in view.incidents
-        if i == incident or (i.fault, i.began, i.returned) == ("partition", incident.began, True)
     ]
 
 

@@ -19,6 +19,7 @@ from tui.status.health.checks import nodes_with_failing_api, nodes_with_minority
 from tui.status.health.incidents import (
     describe_incident,
     describe_network_split,
+    describe_one_way_cuts,
     describe_transfers,
     found_silent,
     has_failed_again,
@@ -132,6 +133,8 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
     ):
         text = f"{counted(len(context.membership.observers), 'node is', 'nodes are')} reachable"
         return "warn", [statement("nodes-answering", text)]
+    # A node's own failure comes before a split that isn't detected yet, or that is healed.
+    open_incidents = [i for i in open_incidents if not i.sides] or open_incidents
     if len(open_incidents) > 1:
         return _describe_several_incidents(context, open_incidents)
     if open_incidents:
@@ -140,6 +143,7 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         )
         if _has_keys_at_risk(context):
             tone = "bad"
+        clauses = present(describe_one_way_cuts(view), *clauses)
         return tone, _add_replica_statement(context, clauses)
     return _describe_steady_state(context)
 
@@ -384,7 +388,7 @@ def _recently_started(context: VerdictContext) -> list[NodeId]:
     """
     live = [context.view.nodes[name] for name in context.membership.observers]
     first = min((n.started_at for n in live if n.started_at), default=0)
-    failed = {incident.subject for incident in context.view.incidents}
+    failed = {name for incident in context.view.incidents for name in incident.subjects}
     return [
         n.name for n in live
         if n.name not in failed
@@ -454,6 +458,8 @@ def _describe_link_fault(context: VerdictContext) -> Finding | None:
     faults = [f for f in context.view.casebook.lives.faults if f.kind not in ("kill", "pause")]
     if not faults:
         return None
+    if one_way := describe_one_way_cuts(context.view):
+        return one_way
     fault = min(faults, key=lambda f: (f.id.node != LAB, f.at))
     age = duration(context.now - fault.at)
     if fault.kind == "partition":

@@ -18,6 +18,7 @@ from msgspec import Struct
 
 from cluster.analysis.incidents.log import IncidentLog
 from cluster.analysis.incidents.member_views import RECENT_US, ActiveFault
+from cluster.analysis.incidents.sides import connected_components
 from cluster.values.faults import FAULTS
 from cluster.values.members import MemberState, NodeId
 from tui.view.memo import IdentityCache
@@ -563,28 +564,3 @@ def _considers_at_least(node: NodeView, other: NodeView, min_state: MemberState)
         and belief.epoch >= other.epoch
         and belief.since > node.started_at > 0
     )
-
-
-def connected_components(unreachable_peers: Mapping[NodeId, set[NodeId]]) -> list[set[NodeId]]:
-    """Group the nodes into connected components. `unreachable_peers` maps each node to the peers that it can't
-    reach.
-    """
-    cut_off_by: dict[NodeId, set[NodeId]] = {name: set() for name in unreachable_peers}
-    for name, others in unreachable_peers.items():
-        for other in others:
-            cut_off_by[other].add(name)
-    groups: list[set[NodeId]] = []
-    remaining = dict.fromkeys(unreachable_peers)
-    while remaining:
-        first = next(iter(remaining))
-        del remaining[first]
-        group, frontier = {first}, [first]
-        while frontier:
-            name = frontier.pop()
-            reachable = remaining.keys() - unreachable_peers[name] - cut_off_by[name]
-            for other in reachable:
-                del remaining[other]
-            group |= reachable
-            frontier += reachable
-        groups.append(group)
-    return groups

@@ -48,6 +48,13 @@ def common_ring(nodes: Mapping[NodeId, NodeView], now: int) -> RingTable | None:
     return max(rings, key=lambda ring: (votes[ring.digest], len(ring.members), ring.digest))
 
 
+def side_ring(
+    nodes: Mapping[NodeId, NodeView], side: Sequence[NodeId], now: int
+) -> RingTable | None:
+    """Return the hash ring that most nodes on one side of a network split use."""
+    return common_ring({name: nodes[name] for name in side}, now)
+
+
 def serves(node: NodeView, membership: Agreement) -> bool:
     """Return whether a node is believed to be serving requests."""
     if node.process in ("gone", "paused") or node.mute:

@@ -12,7 +12,7 @@ from cluster.store.ring import Ring, key_hash, partition_of
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import Agreement
-from tui.status.state.coverage import serves, serving_members_by_side, side_with_most
+from tui.status.state.coverage import serves, serving_members_by_side, side_ring, side_with_most
 from tui.status.state.system import engine_info, traits_of
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -34,7 +34,9 @@ class RingHealth(NamedTuple):
     quorum: int
     """The number of replicas below which a partition without a master is critical."""
     divided: int
-    """The number of partitions that have replicas on more than one side of a split."""
+    """The number of partitions that have replicas on more than one side of a split, in the ring of
+    any side.
+    """
 
 
 _HEALTH: Final = IdentityCache[RingHealth](32)
@@ -50,7 +52,8 @@ def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
 
 def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> RingHealth:
     """Rate the health of every partition by its available replicas, following the rules of
-    `tui.status.state.coverage`.
+    `tui.status.state.coverage`. A partition that a split divides is never fully healthy, even if
+    one side has rebuilt all its replicas.
     """
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     if membership.network_groups and not ring.led:
@@ -59,21 +62,47 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
         groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
+    divided = _divided_partitions(view, ring, membership)
 
     def compute_health() -> RingHealth:
         partitions: list[Health] = []
-        divided = 0
         for partition, owners in enumerate(ring.owners):
             complete = [owner for owner in owners if (owner, partition) not in filling]
             side = side_with_most(complete, groups)
             up = sum(owner in side for owner in complete)
             available = bool(owners) and owners[0] in side if ring.led else up >= quorum
-            missing = Health.DEGRADED if up < len(owners) else Health.FULL
+            missing = Health.DEGRADED if up < len(owners) or partition in divided else Health.FULL
             partitions.append(missing if available else Health.CRITICAL)
-            divided += sum(not group.isdisjoint(owners) for group in groups) > 1
-        return RingHealth(tuple(partitions), quorum, divided)
+        return RingHealth(tuple(partitions), quorum, len(divided))
 
-    return _HEALTH.get(ring, (groups, filling, quorum), compute_health)
+    return _HEALTH.get(ring, (groups, filling, quorum, divided), compute_health)
+
+
+def _divided_partitions(
+    view: ClusterView, ring: RingTable, membership: Agreement
+) -> frozenset[int]:
+    seen, divided = set[int](), set[int]()
+    if membership.network_groups and not ring.led:
+        rings = [side_ring(view.nodes, side, view.at) or ring for side in membership.network_groups]
+        owned = [partitions_by_node(each) for each in rings]
+        for side in membership.network_groups:
+            stored = {p for each in owned for name in side for p in each.get(name, ())}
+            divided |= seen & stored
+            seen |= stored
+    return frozenset(divided)
+
+
+def owned_partitions(
+    view: ClusterView, ring: RingTable, membership: Agreement
+) -> dict[NodeId, frozenset[int]]:
+    """Return the partitions that each member of `ring` stores. In a split, each node's partitions
+    come from the ring of its own side. Don't modify the result.
+    """
+    owned = partitions_by_node(ring)
+    for side in () if ring.led else membership.network_groups:
+        own = partitions_by_node(side_ring(view.nodes, side, view.at) or ring)
+        owned = owned | {name: own[name] for name in side if name in own}
+    return owned
 
 
 _OWNED: Final = IdentityCache[dict[NodeId, frozenset[int]]](8)

@@ -171,8 +171,8 @@ def maintenance_text(upkeep: Upkeep) -> str:
     nodes = "" if alone else joined(sorted(upkeep.nodes, key=natural_order))
     match upkeep.kind:
         case "equal":
-            equal = counted(upkeep.amount, "partition")
-            return f"{nodes} ran anti-entropy {upkeep.count} times: {equal} in sync".lstrip()
+            equal = counted(upkeep.amount, "comparison")
+            return f"{nodes} ran anti-entropy {upkeep.count} times: {equal} found no difference".lstrip()
         case "dropped":
             keys = counted(upkeep.amount, "key")
             return f"{nodes} deleted {keys} of partitions that moved".lstrip()

@@ -7,7 +7,7 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage, StageName
 from cluster.values.faults import FAULTS
-from tui.view.format import counted, duration
+from tui.view.format import counted, duration, listed
 
 _STAGE_LABELS: Final[dict[StageName, str]] = {
     "silent": "silent",
@@ -55,8 +55,8 @@ def outage_and_recovery(incidents: Sequence[Incident]) -> tuple[int, int]:
 
 def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
     """Describe what happened to the hints that were stored for the failed nodes of these incidents."""
-    moved = sum(i.stage("hints").count for i in incidents if i.removed)
-    stored = sum(i.stage("hints").count for i in incidents if not i.removed)
+    moved = sum(i.stage("hints").count for i in incidents if i.removed and not i.sides)
+    stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
     outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
     if (
@@ -68,7 +68,7 @@ def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
 
 _COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
     "hints": ("hint stored", "hints stored"),
-    "rebuilt": ("partition re-replicated", "partitions re-replicated"),
+    "rebuilt": ("replica rebuilt", "replicas rebuilt"),
     "returned": ("hint delivered", "hints delivered"),
 }
 
@@ -76,7 +76,12 @@ _COUNT_LABELS: Final[dict[StageName, tuple[str, str]]] = {
 def what_happened(incident: Incident) -> str:
     """Return the fault in a word or two, or "silent" if no fault was reported."""
     fault = FAULTS.get(incident.fault)
-    return fault.done if fault is not None else "silent"
+    return fault.done if fault is not None else "split off" if incident.sides else "silent"
+
+
+def headline(incident: Incident, now: int) -> str:
+    """Describe an incident in one line, which names its nodes, the fault and the outcome."""
+    return f"{listed(incident.subjects)} {what_happened(incident)}: {summary(incident, now)}"
 
 
 def format_stage_count(stage: IncidentStage) -> str:
@@ -96,10 +101,7 @@ def detection_time_us(incident: Incident) -> int:
 
 def time_to_declare_dead_us(incident: Incident) -> int:
     """Return the microseconds until the failed node was declared dead, or 0 if not every node
-    marked it as dead.
-
-    In a network split, the first declaration counts, because the declaration reaches the cut-off
-    node's side only after the split heals.
+    marked it as dead. In a network split, the first declaration counts.
     """
     known = detection_time_us(incident)
     if known and incident.fault == "partition":
@@ -108,7 +110,7 @@ def time_to_declare_dead_us(incident: Incident) -> int:
 
 
 def summary(incident: Incident, now: int) -> str:
-    if not incident.ended and incident.fault == "partition" and not incident.stage("back").began:
+    if not incident.ended and incident.sides and not incident.stage("back").began:
         return f"unreachable for {duration(now - incident.began)}"
     if not incident.ended:
         return f"{incident_state_label(incident)} for {duration(now - _state_start_us(incident))}"

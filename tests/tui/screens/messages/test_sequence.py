@@ -169,6 +169,9 @@ def test_wall_is_drawn_only_for_a_story_that_did_not_cross_the_split() -> None:
     for target, lost, walls in ((groups[0][1], False, 2), (groups[1][0], True, 2), (groups[1][0], False, 1)):  # fmt: skip
         row = replace(request, source=groups[0][0], target=target, lost=lost)
         lanes = choose_lanes(split, replace(diagram, rows=(row,)), 58)
+        assert len({lane.side for lane in lanes}) == 1, "the write ended before the split"
+        row = replace(row, fact=replace(row.fact, at=split.now))
+        lanes = choose_lanes(split, replace(diagram, rows=(row,)), 58)
         assert len({lane.side for lane in lanes}) == walls
 
 

@@ -134,14 +134,6 @@ def test_a_stage_over_its_bound_is_marked() -> None:
     assert "late: needs a node to suspect n4" in row(paint(scene, 120, 36), 1)
 
 
-@pytest.mark.wording
-def test_summary_does_not_claim_dead_for_all_during_a_split() -> None:
-    at = split_story()[-1].at
-    first = scene_at(at, split_story).view.incidents[0]
-    assert "dead for all" not in summary(first, at)
-    assert "n1 is on the same side" in text(paint(scene_at(at, split_story), 120, 36))
-
-
 def test_bounds_follow_from_the_settings() -> None:
     kill, pause = stage_time_limits_us(DEMO, 5, "kill"), stage_time_limits_us(DEMO, 5, "pause")
     assert kill["silent"] == DEMO.membership.probe_period_us + 2 * DEMO.membership.probe_timeout_us
@@ -167,12 +159,11 @@ def test_axis_covers_the_incident_and_grows_in_round_steps() -> None:
 
 
 def test_shown_incident_prefers_open_incidents_and_the_selected_node() -> None:
-    at = split_story()[-1].at
-    scene = scene_at(at, split_story)
-    first, second = scene.view.incidents
-    assert displayed_incident(scene) == second
-    other = scene_at(at, split_story, selected=NodeId("n1"))
-    assert displayed_incident(other) == first
+    scene = scene_at(split_story()[-1].at, split_story)
+    (split,), (kill,) = scene.view.incidents, scene_at(DEAD).view.incidents
+    scene = replace(scene, view=replace(scene.view, incidents=(split, kill)), selected=None)
+    assert displayed_incident(scene) == kill
+    assert displayed_incident(replace(scene, selected=NodeId("n2"))) == split
 
 
 @pytest.mark.wording
@@ -187,9 +178,9 @@ def test_before_any_failure_the_stages_and_bounds_are_shown() -> None:
 def test_nodes_cut_off_by_one_split_are_one_incident() -> None:
     at = split_story()[-1].at
     shown = text(paint(scene_at(at, split_story), 120, 50))
-    assert "incident 2 of 2" not in shown
-    assert "Other incidents" in shown
-    assert f"n1 split off: unreachable for {duration(at - KILLED)}" in shown
+    assert "Other incidents" not in shown
+    assert "n1 n2: ring of 5 nodes" in shown
+    assert "n3 n4 n5: ring of 5 nodes" in shown
 
 
 def test_long_note_is_truncated_at_a_comma() -> None:
@@ -268,7 +259,7 @@ def test_summary_describes_the_outcome_of_the_incident() -> None:
     paused = scene_at(KILLED + 5 * SECOND, paused_story)
     assert summary(paused.view.incidents[0], paused.now) == "false alarm, over after 2.1 s"
     gone = scene_at(KILLED + 14 * SECOND, removed_story)
-    assert "38 partitions re-replicated, removed from the ring after" in summary(
+    assert "38 replicas rebuilt, removed from the ring after" in summary(
         gone.view.incidents[0], gone.now
     )
 

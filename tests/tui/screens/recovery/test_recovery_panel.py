@@ -7,9 +7,8 @@ import re
 import pytest
 from msgspec.structs import replace
 
-from cluster.analysis.incidents.model import STAGES, IncidentStage
-from cluster.facts import MemberChanged
-from cluster.values.members import MemberState, NodeId
+from cluster.analysis.incidents.model import STAGES
+from cluster.values.members import NodeId
 from tests.tui.picture import assert_known_roles
 from tests.tui.status.mastered import USURPED, two_masters
 from tests.tui.story import (
@@ -25,7 +24,6 @@ from tests.tui.story import (
 )
 from tui.draw.frame import Frame
 from tui.draw.panel import Box
-from tui.fold.fold import fold
 from tui.scene import Scene
 from tui.screens.panels.stages import RECENT_US, TERMS, displayed_incident, incident_stages
 from tui.screens.recovery.panel import paint_recovery_panel
@@ -122,37 +120,17 @@ def test_dead_ends_in_a_split_when_the_other_side_has_declared_it() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
     incident = displayed_incident(scene)
     assert incident is not None
-    assert incident.stage("dead").open
-    dead = next(stage for stage in incident_stages(scene, incident) if stage.name == "dead")
-    across = [scene.view.nodes[NodeId(name)] for name in ("n3", "n4", "n5")]
-    assert dead.began == incident.stage("dead").began
-    assert dead.ended == max(node.beliefs[incident.subject].since for node in across)
+    beliefs = [belief for node in scene.view.nodes.values() for belief in node.beliefs.values()]
+    assert incident.stage("dead").ended == max(belief.since for belief in beliefs)
     assert "✓ Dead" in chips(scene)
-    without_log = replace(scene, view=replace(scene.view, events=()))
-    assert dead in incident_stages(without_log, incident)
 
 
-def test_dead_keeps_its_time_after_the_event_log_has_turned_over() -> None:
+def test_a_split_that_an_earlier_release_recorded_for_each_node_is_still_shown() -> None:
     scene = scene_at(split_story()[-1].at, split_story)
-    measured = incident_stages(scene, displayed_incident(scene))[2]
-    assert measured.name == "dead"
-    assert measured.ended > measured.began
-    removals = [
-        replace(fact, at=scene.now, seq=fact.seq + 10_000, payload=replace(change, claim=claim))
-        for fact in split_story()
-        if isinstance(change := fact.payload, MemberChanged)
-        and change.claim.state is MemberState.DEAD
-        and (claim := replace(change.claim, state=MemberState.REMOVED))
-    ]
-    late = replace(scene, view=replace(fold(scene.view, removals), events=()))
-    assert incident_stages(late, displayed_incident(late))[2] == measured
-
-    # A recording of an earlier release lacks the times of the declarations, but the stage must stay
-    # finished.
-    unrecorded = tuple(replace(each, declarations=()) for each in late.view.incidents)
-    _, names, figures, *_ = panel(replace(late, view=replace(late.view, incidents=unrecorded)))
-    column = names.index("✓ Dead")
-    assert not re.search(r"\d", figures[column : column + len("✓ Dead")])
+    (split,) = scene.view.incidents
+    stages = tuple(replace(s, ended=0) if s.name == "dead" else s for s in split.stages)
+    old = tuple(replace(split, subject=name, sides=(), stages=stages) for name in split.subjects)
+    assert "✓ Dead" in chips(replace(scene, view=replace(scene.view, incidents=old)))
 
 
 def test_figures_of_neighbouring_stages_stay_apart() -> None:
@@ -163,17 +141,16 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
 
 
 @pytest.mark.parametrize("previous", ["n1", "n4"])
-def test_every_node_that_a_split_cut_off_shows_the_failover(previous: str) -> None:
+def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
     """The previous master is either cut off with n1 and n2, or it stays on the other side."""
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
     old, new = scene.view.court.terms
     elected = NodeId("n3" if previous == "n1" else "n1")
     reigns = replace(old, node=NodeId(previous)), replace(new, node=elected)
     scene = replace(scene, view=replace(scene.view, court=replace(scene.view.court, terms=reigns)))
-    assert [incident.subject for incident in scene.view.incidents] == ["n1", "n2"]
-    for incident in scene.view.incidents:
-        (stage,) = (each for each in incident_stages(scene, incident) if each.name == "promoted")
-        assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
+    (incident,) = scene.view.incidents
+    (stage,) = (each for each in incident_stages(scene, incident) if each.name == "promoted")
+    assert (stage.began, stage.ended, stage.witness) == (KILLED, USURPED, elected)
 
 
 @pytest.mark.parametrize("width", [80, 100])
@@ -183,19 +160,6 @@ def test_a_narrow_strip_omits_stages_instead_of_renaming_them(width: int) -> Non
         wide, narrow = (" ".join(chips(scene_at(at), each)) for each in (120, width))
         assert {*re.findall(r"[\w-]+", narrow)} <= {*re.findall(r"[\w-]+", wide)}
     assert chips(scene_at(DEAD), width)[3].startswith("▸")
-
-
-@pytest.mark.wording
-def test_the_hints_of_a_split_name_their_node() -> None:
-    scene = scene_at(KILLED + 5 * SECOND, split_story)
-    hints = IncidentStage("hints", KILLED, count=60)
-    incidents = tuple(
-        replace(each, stages=tuple(hints if s.name == "hints" else s for s in each.stages))
-        for each in scene.view.incidents
-    )
-    assert (
-        "60 hints for n2" in panel(replace(scene, view=replace(scene.view, incidents=incidents)))[2]
-    )
 
 
 def test_a_kill_is_reported_before_any_node_has_noticed_it() -> None:

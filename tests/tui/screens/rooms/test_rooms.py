@@ -195,8 +195,8 @@ def test_rooms_that_run_twice_are_marked_in_both_lanes() -> None:
     assert len(double) > 4
     for room in double:
         for place in room.instances:
-            assert f"2 {room.name} " in lane(frame, place.node)
-    assert " 2 room" not in text(paint(scene_at(HEALED, twins), 120, 36))
+            assert f"◐ {room.name} " in lane(frame, place.node)
+    assert "◐ room" not in text(paint(scene_at(HEALED, twins), 120, 36))
 
 
 @pytest.mark.wording

@@ -141,7 +141,7 @@ def test_few_failed_operations_are_not_reported() -> None:
 def test_availability_claim_fails_while_operations_fail() -> None:
     def claim(view: ClusterView) -> tuple[str, str]:
         (found,) = (
-            c for c in measure_claims(Scene(view, END)) if c.text.endswith("operations served")
+            c for c in measure_claims(Scene(view, END)) if c.text.endswith("served after retries")
         )
         return found.mark, found.figure
 
@@ -192,7 +192,7 @@ def test_current_share_is_zero_when_nothing_has_succeeded_for_five_seconds() -> 
     )
     scene = Scene(replace(view, court=replace(view.court, operation_counts=tallies)), END)
     (served,) = (
-        claim for claim in measure_claims(scene) if claim.text.endswith("operations served")
+        claim for claim in measure_claims(scene) if claim.text.endswith("served after retries")
     )
     assert served.figure == "52.5% in the last 10 s"
     assert served.brief.endswith("% served, now 0.0%")

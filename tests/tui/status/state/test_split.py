@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import re
-
 import pytest
 from msgspec.structs import replace
 
@@ -15,14 +13,10 @@ from tui.screens.members import screen as matrix
 from tui.screens.node import screen as node
 from tui.screens.panels.claims import measure_claims
 from tui.screens.panels.forecast import MOST_BACK, RECONNECTED, upcoming_events
-from tui.screens.panels.stages import displayed_incident
 from tui.screens.recovery import screen as recovery
-from tui.screens.recovery.chart import split_side_note
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 from tui.status.text.event_log import cut_off_text
-from tui.status.text.incident_summary import summary
-from tui.view.format import duration
 from tui.view.model import ClusterView
 
 AT = KILLED + 5 * SECOND
@@ -88,7 +82,7 @@ def test_node_on_the_same_side_is_not_late_to_detect_a_death() -> None:
     for incident in view.incidents:
         lines = recovery.paint(Scene(view, AT, selected=incident.subject), 120, 36).lines()
         (row,) = (line for line in lines if line.startswith("│ 3 "))
-        assert re.search(r"n[12] is on the same side", row), row
+        assert "✓ Dead" in row
         assert "waiting" not in row
         assert "late" not in row
 
@@ -117,40 +111,6 @@ def test_no_rebuild_is_forecast_while_most_nodes_are_down() -> None:
     }
     due = [each.when for each in upcoming_events(Scene(replace(view, nodes=rows), QUIET))]
     assert due == [MOST_BACK]
-
-
-def test_node_on_the_same_side_is_not_late_after_the_heal() -> None:
-    view = split()
-    scene, incident = Scene(view, AT), view.incidents[0]
-    others = [other.subject for other in view.incidents[1:]]
-    over = replace(incident.stage("dead"), ended=AT, overtaken=True)
-    assert figures(split_side_note(scene, incident, over)) == others[:1]
-    assert not split_side_note(scene, incident, replace(over, overtaken=False))
-
-
-@pytest.mark.wording
-def test_wording_of_a_node_that_was_cut_off_with_another() -> None:
-    first, second = split().incidents
-    over = replace(first.stage("dead"), ended=AT, overtaken=True)
-    assert (
-        split_side_note(Scene(split(), AT), first, over) == f"{second.subject} was on the same side"
-    )
-
-
-def test_news_that_crosses_after_the_heal_is_not_a_late_detection() -> None:
-    first, second = split().incidents
-    healed = AT + 30 * SECOND
-    dead = replace(first.stage("dead"), ended=healed, witness=second.subject)
-    stages = tuple(dead if stage.name == "dead" else stage for stage in first.stages)
-    over = replace(first, stages=stages, ended=healed)
-    assert figures(split_side_note(Scene(split(), healed), over, dead)) == [second.subject]
-    assert duration(dead.began - first.began) in summary(over, healed)
-
-
-def test_the_incident_that_ended_last_represents_a_healed_split() -> None:
-    first, second = split().incidents
-    incidents = (replace(first, ended=AT), replace(second, ended=AT - SECOND))
-    assert displayed_incident(Scene(replace(split(), incidents=incidents), AT)) == incidents[0]
 
 
 def test_the_node_screen_accounts_for_the_hints_of_every_target() -> None:

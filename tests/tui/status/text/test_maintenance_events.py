@@ -94,7 +94,7 @@ def test_wording_of_upkeep() -> None:
     told.say("n4", 40_040, CopiesDropped(35, 1))
     assert [line.text for line in fold(ClusterView(), told.facts).events] == [
         "n1, n2 and n4 deleted 70 keys of partitions that moved",
-        "n1, n2 and n4 ran anti-entropy 10 times: 200 partitions in sync",
+        "n1, n2 and n4 ran anti-entropy 10 times: 200 comparisons found no difference",
         "repaired 4 keys by anti-entropy with n5",
         "deleted 9 keys of partition 33, which it no longer owns",
         "deleted 10 keys of partitions that moved",

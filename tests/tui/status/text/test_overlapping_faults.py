@@ -9,7 +9,7 @@ import pytest
 
 from cluster.analysis.incidents.model import Incident
 from cluster.config import MS, SECOND
-from cluster.facts import HintsDelivered
+from cluster.facts import Fact, HintsDelivered
 from cluster.sim.interactive.commands import ManualFault, Play, Setup
 from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
@@ -29,7 +29,7 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
     session = WatchSession(Setup(seed, 5 + seed % 3, duration_us=90 * SECOND, answers_per_s=10))
     view, at, then = ClusterView(), START, START + 7 * SECOND
     hurt: dict[str, tuple[str, int]] = {}
-    delivered: list[tuple[int, HintsDelivered]] = []
+    delivered: list[tuple[Fact, HintsDelivered]] = []
     checked = 0
     while at < START + 35 * SECOND:
         at += 250 * MS
@@ -38,7 +38,7 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
             answer = session.handle_command(Play(at, 10_000_000))
             view, behind = fold(view, answer.facts), answer.behind
             delivered += [
-                (f.at, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
+                (f, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
             ]
         if at >= then and len(hurt) < 2 + seed % 2:
             well = sorted(
@@ -81,14 +81,24 @@ def _check_ages(line: StatusLine, hurt: dict[str, tuple[str, int]], now: int) ->
 
 
 def _check_counts(
-    incident: Incident, delivered: list[tuple[int, HintsDelivered]], now: int
+    incident: Incident, delivered: list[tuple[Fact, HintsDelivered]], now: int
 ) -> None:
     """Check that the hint counts of the incident and its summary match the delivered hints."""
+    if incident.sides:
+        merge = incident.stage("returned")
+        crossed = [
+            (fact.at, payload.delivered)
+            for fact, payload in delivered
+            if incident.separates(fact.node, payload.target)
+        ]
+        until = merge.ended or now
+        assert merge.count == sum(count for at, count in crossed if 0 < merge.began <= at <= until)
+        return
     until = incident.ended or now
     told = sum(
         payload.delivered
-        for at, payload in delivered
-        if payload.target == incident.subject and incident.began < at <= until
+        for fact, payload in delivered
+        if payload.target == incident.subject and incident.began < fact.at <= until
     )
     kept, given = incident.stage("hints").count, incident.stage("returned").count
     said = summary(incident, now)
@@ -103,4 +113,4 @@ def _check_counts(
 
 
 def _recovering(view: ClusterView) -> set[str]:
-    return {incident.subject for incident in view.incidents if not incident.ended}
+    return {name for each in view.incidents if not each.ended for name in each.subjects}

@@ -1,0 +1,241 @@
+"""Compares the values that the painters receive with the simulator's own state.
+
+Each check yields a description of everything in one frame that is false.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import ManualFault
+from cluster.sim.interactive.manual_faults import CUTS, FaultRefusedError
+from cluster.store.ring import fixed_master, partition_of
+from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
+from tests.tui.truth.run import Run
+from tui.footer import footer_actions
+from tui.keys import BY_ACTION, start_target, undo_order
+from tui.names import ScreenName
+from tui.scene import Scene
+from tui.screens.panels.claims import NO_WRITE_LOST, measure_claims
+from tui.screens.panels.cluster_picture import summarise
+from tui.screens.panels.members_table import hint_count, summarize_members
+from tui.screens.panels.ring_state import ring_state
+from tui.screens.panels.stages import displayed_incident, incident_stages, stage_count_texts
+from tui.screens.registry import paint_screen
+
+DETECTION_US: Final = 5 * SECOND
+"""The time within which the nodes detect a fault, or its end."""
+HINTS_SLACK: Final = 3
+"""Hints that a node can store and deliver between two readings of the simulator."""
+KEY_PRESS_CHANCE: Final = 0.04
+PAINT_CHANCE: Final = 0.12
+PAINTED: Final[tuple[ScreenName, ...]] = ("home", "ring", "recovery")
+Faults = Iterator[str]
+
+
+def node_states(run: Run, scene: Scene) -> Faults:
+    down, is_calm = run.lasting_down(), run.is_calm(DETECTION_US)
+    for name, state in ring_state(scene).states.items():
+        if name in down and state.word in ("alive", "refusing"):
+            yield f"{name} doesn't run, but is shown as {state.word}"
+        if is_calm and name in run.truths[-1].running and not state.healthy:
+            yield f"{name} is healthy, but is shown as {state.label}"
+    sides = run.lasting_split(DETECTION_US)
+    shown = ring_state(scene).membership.network_groups
+    if sides and not shown:
+        yield "the network is split, but no sides are shown"
+    if is_calm and shown:
+        yield f"the network is whole, but the sides {shown} are shown"
+
+
+def ring_health(run: Run, scene: Scene) -> Faults:
+    state, summary, now = ring_state(scene), summarise(scene), run.truths[-1].running
+    if not state.has_ring:
+        return
+    owners = {name for node in now.values() for name in node.ring.members}
+    if summary.status_role in ("good", "title"):
+        if run.lasting_split(DETECTION_US) and len(owners) > 1:
+            yield f"the ring is split, but says {summary.status[0]}"
+        if down := run.lasting_down().intersection(*(n.ring.members for n in now.values())):
+            yield f"the owners {down} are down, but the ring says {summary.status[0]}"
+    copying = any(node.receiving for truth in run.last() for node in truth.running.values())
+    if summary.status_role in ("warn", "bad") and run.is_calm(DETECTION_US) and not copying:
+        yield f"all replicas are up, but the ring says {summary.status[0]}"
+
+
+def _settled_sides(run: Run, span_us: int) -> list[frozenset[NodeId]]:
+    """Return the sides whose nodes have all used one ring for this time."""
+    truths = run.last(span_us)
+    return [
+        side
+        for side in truths[-1].sides
+        if all(side in truth.sides for truth in truths)
+        and len({truth.running[name].ring.digest for truth in truths for name in side}) == 1
+    ]
+
+
+def replica_counts(run: Run, scene: Scene) -> Faults:
+    table, shares = summarize_members(scene, 9).replicas, dict(summarise(scene).shares)
+    if not ring_state(scene).has_ring:
+        return
+    sides = _settled_sides(run, DETECTION_US)
+    for name in (
+        name for side in sides for name in side if len(sides) == len(run.truths[-1].sides)
+    ):
+        owned = run.truths[-1].running[name].ring.load().get(name, 0)
+        if table.get(name, 0) != owned:
+            yield f"{name} owns {owned} replicas, but Membership says {table.get(name, 0)}"
+    for name, share in shares.items():
+        if "/" in share and int(share.partition("/")[0]) != table.get(name, 0):
+            yield f"the ring says {share} for {name}, but Membership says {table.get(name, 0)}"
+
+
+def hint_counts(run: Run, scene: Scene) -> Faults:
+    def is_near(shown: int, real: list[int], slack: int) -> bool:
+        return min(real) - slack <= shown <= max(real) + slack
+
+    truths = run.last()
+    if any(truth.running.keys() != truths[0].running.keys() for truth in truths):
+        return
+    for name in truths[0].running:
+        real = [truth.running[name].hints for truth in truths]
+        if not is_near(shown := hint_count(scene.view.nodes[name]), real, HINTS_SLACK):
+            yield f"{name} holds {real[-1]} hints, but Membership says {shown}"
+    totals = [sum(node.hints for node in truth.running.values()) for truth in truths]
+    slack = HINTS_SLACK * len(truths[0].running)
+    if not is_near(shown := scene.view.history[-1].hints, totals, slack):
+        yield f"the nodes hold {totals[-1]} hints, but the chart says {shown}"
+
+
+def _irreplaceable_nodes(run: Run) -> set[NodeId]:
+    """Return the nodes without which some keys can't be served."""
+    architecture = run.world.config.architecture
+    return {fixed_master(architecture)} if architecture.kind in ("single", "primary") else set()
+
+
+def stages(run: Run, scene: Scene) -> Faults:
+    incident, config = displayed_incident(scene), run.world.config
+    shown = {stage.name: stage for stage in incident_stages(scene, incident)}
+    if config.architecture.kind != "masterless" and (rebuilt := shown.get("rebuilt")):
+        yield f"{config.architecture.kind} has no Re-replicate stage, but shows {rebuilt}"
+    if incident is None:
+        return
+    running = [name for name, stage in shown.items() if stage.open]
+    if (converged := shown["one view"]).ended and not converged.overtaken:
+        if running:
+            yield f"Converged is ticked while {running} run"
+        if incident.subject in run.lasting_down() & _irreplaceable_nodes(run):
+            yield f"Converged is ticked, but no node can replace {incident.subject}"
+        if run.lasting_split(max(DETECTION_US, scene.now - converged.ended + SECOND)):
+            yield "Converged was ticked during a split"
+    rebuilt, now = shown.get("rebuilt"), run.truths[-1]
+    if rebuilt is None or rebuilt.skipped:
+        return
+    amount, noun = [*stage_count_texts(rebuilt)[0].split(), "", ""][:2]
+    if noun == "partitions" and int(amount.replace(",", "")) > config.ring.partitions:
+        yield f"{amount} partitions are copied on a ring of {config.ring.partitions}"
+    if len(run.world.hosts) <= config.ring.replicas and not rebuilt.count:
+        yield "Re-replicate is promised, but no node is left to take a replica"
+    is_idle = not any(n.receiving for t in run.last(2 * SECOND) for n in t.running.values())
+    is_settled = len(_settled_sides(run, 2 * SECOND)) == len(now.sides)
+    if rebuilt.open and is_idle and is_settled and run.lasting_split(DETECTION_US):
+        yield f"nothing is being copied, but Re-replicate waits for {rebuilt.waiting_on}"
+
+
+def one_incident_per_split(run: Run, scene: Scene) -> Faults:
+    if run.lasting_split(DETECTION_US):
+        healthy = set.intersection(*({*truth.running} for truth in run.truths[-200:]))
+        subjects = [i.subject for i in scene.view.incidents if not i.ended and i.subject in healthy]
+        if len(subjects) > 1:
+            yield f"one split is told as the failures of {subjects}"
+
+
+def no_write_lost(run: Run, scene: Scene) -> Faults:
+    """Check the claim against the disks, in the frame that follows an audit of all writes."""
+    claim = next((claim for claim in measure_claims(scene) if claim.text == NO_WRITE_LOST), None)
+    if claim is None or claim.mark != "yes" or scene.now - scene.view.audited_at > SECOND // 2:
+        return
+    for index, entry in enumerate(run.simulation.players._ledger):
+        key = f"quiz/answer{index}".encode()
+        if entry.acknowledged is not None and not entry.possible:
+            partition = partition_of(key, run.world.config.ring.partitions)
+            records = (host.disk.record(partition, key) for host in run.world.hosts.values())
+            stored = {s.value for record in records if record for s in record.versions.siblings}
+            if entry.acknowledged.encode() not in stored and index < _last_audited_key(run, scene):
+                yield f"no disk has the acknowledged {key!r}, but the claim says {claim.figure}"
+
+
+def _last_audited_key(run: Run, scene: Scene) -> int:
+    """Return a key before which all writes preceded the audit. The clients write keys in order."""
+    assert scene.view.load is not None
+    return min(scene.view.load.audited, run.simulation.players.acknowledged)
+
+
+def painted_figures(run: Run, scene: Scene) -> Faults:
+    if run.rng.random() < PAINT_CHANCE:
+        screen = run.rng.choice(PAINTED)
+        text = "\n".join(paint_screen(screen, scene, 120, 36).lines())
+        for count in re.findall(r"(\d+) (?:more )?partitions", text):
+            if int(count) > run.world.config.ring.partitions:
+                yield f"{screen} shows {count} partitions"
+
+
+def footer_keys(run: Run, scene: Scene) -> Faults:
+    """Sometimes press a key of the footer, and compare the effect with the key's label."""
+    offers = [
+        offer
+        for offer in footer_actions(scene, "home")
+        if BY_ACTION[offer.actions[0]].fault and (scene.selected or offer.actions[0] == "undo")
+    ]
+    takes_faults = run.elapsed_s * SECOND <= run.simulation.setup.duration_us
+    if offers and takes_faults and run.rng.random() < KEY_PRESS_CHANCE:
+        offer = run.rng.choice(offers)
+        yield from press(run, scene, offer.actions[0], offer.labels[0])
+
+
+def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
+    def cuts() -> int:
+        return sum(episode.kind in CUTS for episode in run.simulation.faults.active_episodes())
+
+    verb, _, named = label.partition(" ")
+    if verb in ("add", "undo"):  # These labels name no node and no fault.
+        return
+    node = start_target(scene.view, scene.selected) if action == "start" else scene.selected
+    order = undo_order(scene) if action == "undo" else ORDERS[action]
+    before, cuts_before = run.truth().running.keys(), cuts()
+    try:
+        run.simulation.act(ManualFault(order, "" if action == "undo" else node or ""))
+    except FaultRefusedError as error:
+        yield f"the footer offers {label!r}, which is refused: {error}"
+        return
+    changed = run.truth().running.keys() ^ before
+    effects = {
+        "heal": not changed and cuts() < cuts_before,
+        "isolate": not changed and cuts() > cuts_before,
+        "kill": node is not None and run.world.host(node).node is None and changed <= {node},
+        "start": changed <= {node},
+        "pause": changed == {node} <= before,
+        "resume": changed == {node} and node not in before,
+    }
+    if not effects[verb] or named not in ("", node):
+        yield f"the footer offers {label!r}, but the key changed {changed or 'no process'}"
+
+
+CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
+    node_states, ring_health, replica_counts, hint_counts, stages, one_incident_per_split,
+    no_write_lost, painted_figures, footer_keys,
+)  # fmt: skip
+
+
+def false_statements(run: Run, *, press_keys: bool = True) -> list[str]:
+    """Run a simulation, and return the first false statement of each kind."""
+    found: dict[str, str] = {}
+    for scene in run.scenes():
+        for check in CHECKS:
+            for text in check(run, scene) if press_keys or check is not footer_keys else ():
+                found.setdefault(re.sub(r"\d+", "", text)[:30], f"at {run.elapsed_s} s: {text}")
+    return list(found.values())

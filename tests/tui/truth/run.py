@@ -1,0 +1,130 @@
+"""A simulated run that shows its facts to a dashboard, and records what really happens."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+from typing import Final, NamedTuple, get_args
+
+from cluster.config import MS, SECOND, ArchitectureName
+from cluster.facts import MessageReceived, MessageSent
+from cluster.sim.faults import Episode
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.options import LOSSY_SCHEDULES, NAMES, REPORTED_FAILURE_NODES
+from cluster.sim.simulator import START
+from cluster.store.ring import Ring
+from cluster.values.members import NodeId
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.view.model import ClusterView
+
+STEP_US: Final = 125 * MS
+FRAME_US: Final = 500 * MS
+REPORT_US: Final = 750 * MS
+"""The time for which a screen may lag: a node reports every 250 ms, and so does the history."""
+FORMED_US: Final = 5 * SECOND
+FAULTS_US: Final = 14 * SECOND
+RECOVERY_US: Final = 6 * SECOND
+ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
+
+
+class NodeTruth(NamedTuple):
+    ring: Ring
+    hints: int
+    receiving: int
+
+
+class Truth(NamedTuple):
+    """The state of the simulator at one time, read from its hosts and its network."""
+
+    at: int
+    running: dict[NodeId, NodeTruth]
+    """The nodes whose process exists and isn't paused."""
+    sides: frozenset[frozenset[NodeId]]
+    """The groups of running nodes between which no packet passes in either direction."""
+    has_faults: bool
+
+
+def setup_of(seed: int) -> Setup:
+    """Return a run. Each hundred consecutive seeds pair every architecture with every schedule."""
+    faults = NAMES[seed % len(NAMES)]
+    nodes = REPORTED_FAILURE_NODES.get(faults) or Random(seed).choice((3, 5, 5))
+    architecture = ARCHITECTURES[(seed + seed // len(NAMES)) % len(ARCHITECTURES)]
+    return Setup(seed, nodes, faults, FAULTS_US, 2, architecture, answers_per_s=6)
+
+
+class Run:
+    def __init__(self, setup: Setup, episodes: tuple[Episode, ...] = ()) -> None:
+        self.simulation = WatchedWorld(setup)
+        self.world = self.simulation.world
+        self.rng = Random(setup.seed)
+        self.view = ClusterView()
+        self.truths: list[Truth] = []
+        if episodes:
+            self.simulation.faults.set_episodes(episodes)
+
+    def scenes(self) -> Iterator[Scene]:
+        """Yield the frames of the faults, and then those of the recovery from all of them."""
+        self._advance(FORMED_US)
+        yield from self._scenes_for(self.simulation.setup.duration_us)
+        self.simulation.faults.heal()
+        yield from self._scenes_for(RECOVERY_US - SECOND)
+        self.simulation.players.check_for_lost_writes()
+        yield from self._scenes_for(SECOND)
+
+    def _scenes_for(self, span_us: int) -> Iterator[Scene]:
+        for _ in range(span_us // FRAME_US):
+            self._advance(FRAME_US)
+            selected = self.rng.choice([None, *self.view.nodes])
+            yield Scene(self.view, self.world.now, selected, can_inject_faults=True)
+
+    def _advance(self, span_us: int) -> None:
+        for _ in range(span_us // STEP_US):
+            self.world.run(self.world.now + STEP_US)
+            self.truths.append(self.truth())
+        facts = self.simulation.take_facts()
+        # Traced messages are most of the facts, and no checked value depends on them.
+        traced = MessageSent, MessageReceived
+        self.view = fold(self.view, [f for f in facts if not isinstance(f.payload, traced)])
+
+    def truth(self) -> Truth:
+        running = {
+            name: NodeTruth(
+                node.placement.ring,
+                sum(hints.count for hints in node.hints.counts_by_target()),
+                len(node.transfers.receiving),
+            )
+            for name, host in self.world.hosts.items()
+            if (node := host.node) is not None and not host.paused
+        }
+        is_cut, sides = self.world.network.is_cut, list[frozenset[NodeId]]()
+        for name in running:
+            near = [s for s in sides if any(not (is_cut(name, n) and is_cut(n, name)) for n in s)]
+            sides = [*(s for s in sides if s not in near), frozenset({name}).union(*near)]
+        is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES  # Even between its episodes.
+        has_faults = is_lossy or not self.simulation.faults.is_idle
+        return Truth(self.world.now, running, frozenset(sides), has_faults)
+
+    def last(self, span_us: int = REPORT_US) -> list[Truth]:
+        return self.truths[-(span_us // STEP_US) - 1 :]
+
+    def lasting_split(self, span_us: int = REPORT_US) -> frozenset[frozenset[NodeId]]:
+        """Return the sides, if the same split has lasted for this time."""
+        splits = {truth.sides for truth in self.last(span_us)}
+        return sides if len(splits) == 1 and len(sides := splits.pop()) > 1 else frozenset()
+
+    def lasting_down(self, span_us: int = REPORT_US) -> set[NodeId]:
+        """Return the nodes that haven't run at any moment of this time."""
+        return {*self.world.hosts}.difference(*(truth.running for truth in self.last(span_us)))
+
+    def is_calm(self, span_us: int) -> bool:
+        """Return whether the same nodes have run without any fault for this time."""
+        truths = self.last(span_us)
+        return all(
+            not t.has_faults and t.running.keys() == truths[0].running.keys() for t in truths
+        )
+
+    @property
+    def elapsed_s(self) -> float:
+        return (self.world.now - START - FORMED_US) / SECOND

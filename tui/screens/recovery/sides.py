@@ -1,0 +1,106 @@
+"""The sides of a network split: each side's ring, what it accepts and holds, and then their merge."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.analysis.incidents.model import Incident
+from cluster.analysis.incidents.split_stages import CONFLICTS_MAX
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.status.health.rooms import check_rooms
+from tui.status.state.masters import architecture_of
+from tui.status.state.placement import partitions_by_node
+from tui.status.state.sides import Service, Side, network_sides
+from tui.view.format import counted, listed
+
+Line = tuple[list[str], str]
+"""The variants of one row, longest first, and its colour role."""
+_REJECTIONS: Final[dict[Service, str]] = {"no-quorum": "no quorum", "no-master": "no master"}
+
+
+def _side_clauses(scene: Scene, side: Side) -> tuple[str, str, str]:
+    """Describe a side's ring or master, what the side accepts, and the hints that it holds."""
+    service = "accepts writes" if side.service == "writes" else "rejects writes"
+    if architecture_of(scene.view) != "masterless" or side.ring is None:
+        return f"master {side.master}" if side.master else "no master", service, ""
+    return f"ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
+
+
+def _side_summary(scene: Scene) -> list[str]:
+    """Describe all sides in one row, in several lengths."""
+    sides = [(s, _side_clauses(scene, s)) for s in network_sides(scene.view, scene.now)]
+    forms = (0, 1, 2), (0, 2), (2,)
+    return [
+        f" {SETS[scene.glyphs].upright} ".join(
+            f"{listed(side.nodes)}: {', '.join(filter(None, (clauses[i] for i in form)))}"
+            for side, clauses in sides
+        )
+        for form in forms
+        if sides and any(clauses[i] for _, clauses in sides for i in form)
+    ]
+
+
+def _side_lines(scene: Scene, side: Side) -> list[Line]:
+    view, (ring, service, hints) = scene.view, _side_clauses(scene, side)
+    if side.service != "writes" and _REJECTIONS[side.service] != ring:
+        service += f": {_REJECTIONS[side.service]}"
+    recent = [view.nodes[name].recent for name in side.nodes]
+    failed, tried = sum(r.failed for r in recent), sum(r.tried for r in recent)
+    attempts = f"{service}; {failed:,} of {tried:,} recent attempts failed" if failed else service
+    title, served = f"{listed(side.nodes)}: {ring}", ([f"  {attempts}", f"  {service}"], "")
+    if not hints or side.ring is None:
+        return [([title], "title"), served]
+    owned = partitions_by_node(side.ring)
+    stored = len({p for name in side.nodes for p in owned.get(name, ())})
+    titles = [f"{title} nodes, with {stored} of {side.ring.partitions} partitions here", title]
+    held = [f"  holds {hints} for the other side", f"  holds {hints}"]
+    return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
+
+
+def _merge_clauses(scene: Scene, incident: Incident | None) -> list[str]:
+    """Describe what the sides have exchanged since the heal. The result is empty before the heal."""
+    if incident is None or not incident.sides or not incident.stage("back").began:
+        return []
+    if architecture_of(scene.view) != "masterless":
+        lost = sum(each.count for each in scene.view.court.discards if each.at >= incident.began)
+        return [f"{counted(lost, 'acknowledged write')} discarded"] * (lost > 0)
+
+    def count(names: tuple[str, ...], noun: str) -> str:
+        return "at least " * (len(names) == CONFLICTS_MAX) + counted(len(names), noun)
+
+    return [
+        f"{counted(incident.stage('returned').count, 'hint')} delivered",
+        f"{count(incident.sibling_keys, 'key')} with siblings",
+        f"{count(incident.merged_rooms, 'duplicate room')} merged",
+    ]
+
+
+def split_row(scene: Scene, incident: Incident | None, width: int) -> str:
+    """Summarize the sides of a current split, or the merge after a split, in one row."""
+    merge = _merge_clauses(scene, incident)
+    merged = [f"Merge: {', '.join(merge[:count])}." for count in range(len(merge), 0, -1)]
+    return first_fitting(_side_summary(scene) or merged, width)
+
+
+def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[Line]]:
+    """Return the title and the rows that describe a current split, or the merge after a split."""
+    if sides := network_sides(scene.view, scene.now):
+        lines = [line for side in sides for line in _side_lines(scene, side)]
+        if rooms := len(check_rooms(scene.view, scene.now).duplicated):
+            lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))
+        return "Sides", lines
+    lines = [([clause], "") for clause in _merge_clauses(scene, incident)]
+    if lines and incident is not None and incident.sibling_keys:
+        keys = incident.sibling_keys
+        lines[1][0].insert(0, f"{lines[1][0][0]}: {', '.join(keys[:2])}{', …' * (len(keys) > 2)}")
+    return "Merge", lines
+
+
+def paint_split_panel(frame: Frame, box: Box, title: str, lines: list[Line]) -> None:
+    inner = paint_panel(frame, box, title)
+    for y, (variants, role) in enumerate(lines[: inner.height], start=inner.y):
+        text = first_fitting(variants, inner.width) or fit(variants[-1], inner.width)
+        frame.text(inner.x, y, text, role, bold=role == "title")
