@@ -60,6 +60,7 @@ if TYPE_CHECKING:
     from tui.api.simulation import Simulation
     from tui.api.status import Status
     from tui.cli.parser import Parser
+    from tui.cli.text.status_report import PredictionStatus
     from tui.dashboard.options import LessonList
     from tui.draw.themes import AppearanceOptions
     from tui.view.model import ClusterView, NodeView
@@ -87,6 +88,7 @@ __all__ = [
     "Milestone",
     "NodeView",
     "OutcomeUnknownError",
+    "PredictionStatus",
     "ReadResult",
     "Recording",
     "RequestError",
@@ -116,6 +118,7 @@ _MODULE_OF = {
     "ClusterError": "cluster.client.errors",
     "inspect": "tui.api.inspection",
     "Status": "tui.api.status",
+    "PredictionStatus": "tui.cli.text.status_report",
     "Finding": "cluster.values.findings",
     "Recording": "tui.api.recording",
     "ClusterView": "tui.view.model",

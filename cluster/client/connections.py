@@ -44,6 +44,14 @@ async def open_streams(
     return await asyncio.open_connection(sock=sock, ssl=tls, server_hostname=name)
 
 
+def reaches_announced_addresses() -> bool:
+    """Return whether every connection goes to the address that the caller names. If not, a refused
+    connection doesn't show what other clients experience.
+    """
+    route = current_route()
+    return route is None or not route.maps_addresses
+
+
 async def resolve_host(host: str) -> frozenset[str]:
     """Return the host and its IP addresses. Return only the host if a route resolves names."""
     infos = [] if current_route() else await _look_up(host, 0)

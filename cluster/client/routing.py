@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 class Route(Protocol):
     """A way to reach the hosts of a cluster. Any thread can use it."""
 
+    maps_addresses: bool
+    """Whether some announced addresses are replaced by others."""
+
     def connect(self, host: str, port: int) -> Future[socket.socket]:
         """Start to connect to a host, which the route resolves. The future fails with the OSError
         that a direct connection would raise, as far as the route can determine it.

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import masterless
-from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers
+from tests.tui.engines.redis.servers import MISSING, SERVER, WATCHER, Servers, free_port
 
 pytestmark = [
     pytest.mark.real,
@@ -50,3 +50,20 @@ def test_errors_have_a_kind_and_omit_the_password(servers: Servers) -> None:
     with pytest.raises(masterless.RequestError) as raised:
         masterless.inspect(address)
     assert raised.value.kind in ("protocol", "unreachable")
+
+
+def test_wrong_mapping_and_missing_permission_are_not_blamed_on_the_cluster(
+    servers: Servers,
+) -> None:
+    for _ in range(6):
+        servers.begin("repl-diskless-sync-delay 0")
+    servers.found()
+    first, second, third, *_ = servers.ports
+    url = f"redis://127.0.0.1:{first}"
+    status = masterless.inspect(url, mapped={f"127.0.0.1:{second}": f"127.0.0.1:{free_port()}"})
+    assert (status.healthy, status.verified) == (True, False), status.verdict
+
+    servers.say(third, "ACL", "SETUSER", "default", "-info")
+    status = masterless.inspect(url)
+    assert (status.healthy, status.verified) == (True, False), status.verdict
+    assert "replicas-available" not in {finding.code for finding in status.findings}

@@ -10,5 +10,5 @@ def test_every_fault_has_a_row_and_an_inverse() -> None:
     assert {fault.inverse for fault in FAULTS.values()} <= set(FAULTS)
 
 
-def test_every_fault_command_except_undo_maps_to_a_fault() -> None:
-    assert set(ORDERS) - {"undo"} <= set(BY_ORDER)
+def test_every_fault_command_except_undo_and_reconnect_maps_to_a_fault() -> None:
+    assert set(ORDERS) - {"undo", "reconnect"} <= set(BY_ORDER)

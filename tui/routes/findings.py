@@ -21,7 +21,7 @@ def route_failure(tunnel: Tunnel) -> str | None:
     if failure := tunnel.failure:
         return f"{tunnel.name} failed: {failure.detail}"
     blocked = [doubt.text for doubt in list(tunnel.doubts.values()) if doubt.blocked]
-    return f"{tunnel.name} is restricted: {min(blocked)}" if blocked else None
+    return f"{tunnel.name} reaches no node: {min(blocked)}" if blocked else None
 
 
 def with_doubt(message: str, tunnel: Tunnel) -> str:

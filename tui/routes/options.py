@@ -11,9 +11,12 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 from urllib.parse import unquote
 
-VIA_FORMS: Final = (
-    "ssh://[USER@]HOST[:PORT], socks5://HOST:PORT or k8s://[CONTEXT/]NAMESPACE?selector=LABELS"
-)
+_FORMS: Final = {
+    "ssh": "ssh://[USER@]HOST[:PORT]",
+    "socks5": "socks5://HOST:PORT",
+    "k8s": "k8s://[CONTEXT/]NAMESPACE?selector=LABELS",
+}
+VIA_FORMS: Final = "{ssh}, {socks5} or {k8s}".format_map(_FORMS)
 _HOST_AND_PORT: Final = r"(?P<host>\w[\w.-]{0,252}|\[[0-9A-Fa-f:.]+\])(?::(?P<port>\d{1,5}))?"
 _KUBERNETES: Final = (
     r"(?:(?P<context>\w[^?\x00-\x1f]*)/)?(?P<namespace>[a-z0-9][a-z0-9-]{0,62})/?"
@@ -78,7 +81,7 @@ def parse_via(text: str) -> Via:
         return SocksProxy(address)
     if scheme == "k8s" and (match := re.fullmatch(_KUBERNETES, unquote(rest), re.ASCII)):
         return PodSelection(match["context"], match["namespace"], match["selector"])
-    raise ValueError(f"invalid route; use {VIA_FORMS}")
+    raise ValueError(f"invalid route; use {_FORMS.get(scheme, VIA_FORMS)}")
 
 
 def parse_map(text: str) -> tuple[HostPort, HostPort]:

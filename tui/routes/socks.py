@@ -47,8 +47,10 @@ class SocksTunnel(Tunnel):
             with await Tunnel._dial(self, self._proxy) as sock:
                 await self._loop.sock_sendall(sock, _GREETING)
                 reply = await self._loop.sock_recv(sock, len(_ACCEPTED))
-        except (OSError, UnicodeError) as error:
-            raise RouteError(getattr(error, "strerror", None) or str(error)) from None
+        except UnicodeError:
+            raise RouteError(f"{self._proxy.host} is not a valid host name") from None
+        except OSError as error:
+            raise RouteError(error.strerror or str(error)) from None
         if reply != _ACCEPTED:
             raise RouteError("the server is not a SOCKS5 proxy, or it requires a password")
 

@@ -62,6 +62,7 @@ class Tunnel:
         """The reason why the route doesn't work now, or None if it does."""
         self.doubts: dict[HostPort, Doubt] = {}
         """The doubts about the addresses whose latest connection failed."""
+        self.maps_addresses = bool(mapped)
         self._mapped = mapped
         self._interrupted_at = -inf
         self._loop = asyncio.new_event_loop()

@@ -118,6 +118,6 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     reasons = [line.partition(": ")[2] for line in meanwhile.splitlines()]
     assert reasons[0] == "no node answers at n1"
     assert "n4" in reasons[1]
-    assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], [first, "7"]]
+    assert [re.findall(r"n?\d+", reason) for reason in reasons[2:]] == [[first], ["7", first]]
     views = iter([replace(quiet, nodes=copying)])
     assert waited(capsys, 1e-9)[0] == 1, "the wait times out"

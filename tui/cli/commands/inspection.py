@@ -165,6 +165,8 @@ def inspect(args: argparse.Namespace) -> int:
 
 
 def status(args: argparse.Namespace) -> int:
+    # Programs of earlier releases build `args` without the newer options.
+    args = argparse.Namespace(**{"strict": False, "without": None, **vars(args)})
     if args.strict and args.watch:
         raise CommandError("--strict cannot be used with --watch, which doesn't exit", EXIT_USAGE)
     try:

@@ -72,7 +72,7 @@ def _prediction_lines(prediction: PredictionStatus | None) -> list[str]:
         )
         needs = f"each range needs {counted(each.needed, 'owner')}"
         if each.ranges is None:
-            needs = f"{len(each.remaining)} of the {counted(each.needed, 'node')} that it needs would remain"
+            needs = f"it needs {counted(each.needed, 'node')}, and {len(each.remaining) or 'none'} would remain"
         lines.append(f"{label}: {each.text}; {needs}.")
     lines += [
         f"Interrupted until another node takes over: {each}." for each in prediction.failovers
@@ -174,6 +174,7 @@ def _node_rows(report: Status) -> list[list[str]]:
     rows = [
         ["node", "state", "inc", "follows" if has_master else "share", "keys", "hints", "seen by"]
     ]
+    unchecked = {name for check in report.skipped_checks for name in check.nodes}
     rows += [
         [
             node.name,
@@ -184,7 +185,9 @@ def _node_rows(report: Status) -> list[list[str]]:
             else "-"
             if node.share is None
             else f"{100 * node.share:.1f}%",
-            "-" if node.keys is None else str(node.keys),
+            "-"
+            if node.keys is None or (not node.keys and node.name in unchecked)
+            else str(node.keys),
             "-" if node.hints is None else str(node.hints),
             _format_peer_views(node),
         ]

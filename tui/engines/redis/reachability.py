@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from cluster.client.connections import open_streams
+from cluster.client.connections import open_streams, reaches_announced_addresses
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.checks import unreachable_members_finding
@@ -241,6 +241,7 @@ def _refuses_other_clients(line: NodesLine, servers: Sequence[RedisServer]) -> b
         server.info.get("master_link_status") == "down"
         if server.own_line.master == line.id
         else server.own_line.ip == line.ip
+        and reaches_announced_addresses()
         and not _is_unannounced_address(server.address, server.own_line)
         for server in servers
         if server.id != line.id

@@ -127,14 +127,13 @@ def replica_summary(inspection: Inspection, owners: tuple[NodeId, ...]) -> Statu
     siblings = max((len(copy.held.siblings) for copy in inspection.copies if copy.held), default=0)
     if siblings > 1:
         parts.append(f"Concurrent writes left {siblings} siblings.")
-    outdated = [
+    outdated = [  # In a split, these can be the replicas on the other side's ring.
         copy.node
         for copy in inspection.copies
         if copy.node not in owners and compare_with_replicas(copy, inspection.copies) == "behind"
     ]
     problems = (
-        (outdated, "kept a stale version outside this ring"),
-        (replicas["behind"] + replicas["nothing"], "missed a write"),
+        (replicas["behind"] + replicas["nothing"] or outdated, "missed a write"),
         (replicas["apart"], "stored a version that conflicts with another"),
         (replicas["unknown"], "did not respond"),
     )

@@ -52,6 +52,8 @@ def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Predict
     failovers = [
         r.subject for r in evidence.requirements if r.leader in stopped and r not in broken
     ]
+    if any(requirement.kind == "quorum" for requirement in broken):
+        failovers = []  # No node can take over without a quorum.
     if not failures and not doubts:
         reasons = [each.impact for each in assessment.alarms if each.code in _UNPREDICTABLE]
         if not evidence.members:

@@ -389,9 +389,11 @@ def _recently_started(context: VerdictContext) -> list[NodeId]:
     live = [context.view.nodes[name] for name in context.membership.observers]
     first = min((n.started_at for n in live if n.started_at), default=0)
     failed = {name for incident in context.view.incidents for name in incident.subjects}
+    # A node with a skipped check may not have reported its start time.
+    unchecked = {name for check in context.view.observed.skipped_checks for name in check.nodes}
     return [
         n.name for n in live
-        if n.name not in failed
+        if n.name not in failed and n.name not in unchecked
         and n.started_at > max(context.now - FRESH_US, first + JOINING_US)
     ]  # fmt: skip
 
