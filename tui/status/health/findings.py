@@ -164,7 +164,9 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     # The first sentence answers whether the cluster is healthy. The summary keeps what it displaces.
     described, displaced = line, list[Finding]()
     if skipped and not alarms:
-        line = displaced = [*skipped, *_without_replicas(line)]  # The count would be a guess.
+        # If an adapter skipped a check, the count of replicas would be a guess.
+        known = _without_replicas(line) if view.observed.skipped_checks else line
+        line = displaced = [*skipped, *known]
     elif skipped:
         line = [*line, *skipped]
     elif not alarms and not case.gone and _is_serving(tone, line, evidence):
