@@ -18,7 +18,7 @@ _LOGS: Final[tuple[ScreenName, ...]] = ("home", "events", "node", "recovery", "r
 """Screens that show lines of the event log."""
 
 ENTRIES: Final = (
-    E(("Recovery", "stage", "stages", "Stages", "on one time axis", "idle", "Outcome", "How recovery works", "run independently"),
+    E(("Recovery", "failure", "stage", "stages", "Stages", "on one time axis", "idle", "Outcome", "How recovery works", "run independently"),
       "A failure passes through stages, from the first missed probe until all nodes agree. Stages can overlap.",
       describe_incidents, screens=_RECOVERY,
       external_definition="A failure passes through stages, from the node's last response until all nodes agree. Stages can overlap."),
@@ -64,6 +64,8 @@ ENTRIES: Final = (
     E(("Sides", "ring of", "accepts writes", "rejects writes"),
       "In a network split, each side acts as a cluster. Only a side with a majority removes the other nodes from its ring.",
       screens=_RECOVERY),
+    E(("clients don't retry",), "A comparison attempts each operation once. The demo's clients retry on other nodes, so fewer fail.",
+      screens=("compare",)),
     E(("Merge",), "After a split, the sides deliver their hints, keep concurrent writes as siblings, and merge duplicate rooms.",
       screens=_RECOVERY),
     E(("too few nodes",), "Every remaining node already has a replica of each partition, so none can be rebuilt.",
