@@ -56,6 +56,8 @@ def skipped_checks(
     for finding in findings:
         if finding.code == "began-empty":
             gaps["data loss", "all masters restarted without data"] = []
+        if finding.subcode == "not-in-cluster":  # Clients that use its address aren't served.
+            gaps["requests to every listed address", "a node is outside the cluster"] = []
         if reason := _UNREAD_REASONS.get(finding.subcode):
             gaps.setdefault((_FROM_INFO, reason), []).extend(finding.nodes)
     for (subject, reason), names in gaps.items():

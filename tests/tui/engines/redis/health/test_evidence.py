@@ -7,7 +7,7 @@ from itertools import combinations
 
 import pytest
 
-from tests.tui.engines.redis.recorded import Recorded
+from tests.tui.engines.redis.recorded import Recorded, read_case
 from tests.tui.engines.redis.scenarios import outages
 from tui.engines.poll import Poll
 
@@ -158,3 +158,14 @@ async def test_master_without_replicas_awaits_its_restart(monkeypatch: pytest.Mo
     cluster = Recorded(monkeypatch, "\n".join(n for n in text.splitlines() if "slave" not in n))
     (incident,) = (e for e in (await cluster.look(0.3)).incidents if e.subject == "r7002")
     assert incident.stage("promoted").wait_code == "restart"
+
+
+async def test_listed_node_outside_the_cluster_is_unverified(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Recorded(monkeypatch, "filled", 7801, 7899)
+    own = f"{'e' * 40} :7899@17899 myself,master - 0 0 0 connected"
+    cluster.answers |= read_case(f"[7899]\n{own}\nstate fail\n")
+    result = await cluster.look()
+    assert [reason.subcode for reason in result.reasons] == ["not-in-cluster"]
+    assert len(result.skipped_checks) == 1
