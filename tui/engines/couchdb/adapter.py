@@ -284,9 +284,10 @@ def _mark_risks(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     in `RISKS`.
     """
     alarms = [finding for finding in findings if finding.alarm]
-    if not alarms or any(finding.subcode not in RISKS for finding in alarms):
+    if not alarms:
         return tuple(findings)
-    return replace(findings[0], clients_served=True), *findings[1:]
+    is_served = all(finding.subcode in RISKS for finding in alarms)
+    return replace(findings[0], clients_served=is_served), *findings[1:]
 
 
 def _node_detail_rows(reply: NodeReply) -> Iterator[tuple[str, str]]:

@@ -92,7 +92,7 @@ async def test_error_about_a_nodes_own_data_is_an_alarm(
     cluster.put(shard_map("quiz", {WHOLE: [C1, C2, C3, C4]}, shard_suffix=[*b".56"]))
     cluster.nodes[C2].responses[path] = 500, {"error": "file_corruption", "reason": "bad checksum"}
     seen = await inspector.settled()
-    assert alarms(seen) == [subcode]
+    assert (alarms(seen), seen.finding.clients_served) == ([subcode], False)
     assert (seen.finding.nodes, "bad checksum" in seen.finding.cause) == ((C2,), True)
     cluster.nodes[C2].responses.clear()
     await inspector.finds()
