@@ -97,4 +97,6 @@ class BrokerCluster:
         }
         voters = sum(impaired.get(n) not in ("joining", "non-voting") for n in replicas.members)
         usable = (replicas.members & peers).difference(impaired if replicas.is_live else peers)
+        if usable:  # Electing replicas count, unless no replica has a leader.
+            usable |= {name for name, why in impaired.items() if why == "electing"} & peers
         return Availability(replicas, usable, voters // 2 + 1 if replicas.needs_majority else 1)

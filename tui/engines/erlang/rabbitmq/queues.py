@@ -13,7 +13,8 @@ from tui.engines.erlang.replies import as_pids, node_names
 _RAFT_STATES: Final[dict[Term, Impairment | None]] = {
     Atom("leader"): None,
     Atom("follower"): None,
-    **dict.fromkeys(map(Atom, ("pre_vote", "candidate", "await_condition")), "recovering"),
+    **dict.fromkeys(map(Atom, ("pre_vote", "candidate")), "electing"),
+    Atom("await_condition"): "recovering",
     **dict.fromkeys(map(Atom, ("recover", "recovered", "receive_snapshot")), "recovering"),
     **dict.fromkeys(map(Atom, ("terminating_leader", "terminating_follower")), "stopped"),
 }

@@ -15,9 +15,9 @@ ReplicaKind = Literal[
     "quorum queue", "stream", "classic queue", "mirrored queue",
     "metadata store", "stream coordinator",
 ]  # fmt: skip
-Impairment = Literal["stopped", "recovering", "joining", "non-voting"]
+Impairment = Literal["stopped", "recovering", "electing", "joining", "non-voting"]
 """The reason why a replica on a running broker doesn't count towards a majority. A joining replica
-becomes a voter when it has caught up.
+becomes a voter when it has caught up. An electing replica has no leader, but can still vote.
 """
 
 

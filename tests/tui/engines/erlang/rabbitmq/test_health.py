@@ -123,6 +123,7 @@ async def test_migration_to_khepri_needs_every_broker():
         (("follower", "promotable"), (2, MQ1, MQ2), True),
         (("follower", "non_voter"), (2, MQ1, MQ2), False),
         (("receive_snapshot", "voter"), (2, MQ1, MQ2), True),
+        (("pre_vote", "voter"), (2, *NAMES), False),
         (("follower",), (2, *NAMES), False),
     ],
 )
@@ -177,7 +178,7 @@ async def test_replicas_that_stopped_on_running_brokers_are_reported():
 
 async def test_replica_that_waits_for_drained_brokers_is_not_blamed():
     answers = await replay("khepri_healthy")
-    answers[MQ1] = with_broker(answers[MQ1], impaired={RAFT_NAME: "recovering"})
+    answers[MQ1] = with_broker(answers[MQ1], impaired={RAFT_NAME: "electing"})
     for name in (MQ2, MQ3):
         drained = {"impaired": {RAFT_NAME: "stopped"}, "in_maintenance": True}
         answers[name] = with_broker(answers[name], **drained)
