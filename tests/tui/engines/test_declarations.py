@@ -115,7 +115,9 @@ def test_shared_quorum_check_runs_unless_the_adapter_has_its_own(module: str) ->
 @pytest.mark.parametrize("system", RECORDED)
 def test_recording_without_traits_gets_those_of_its_adapter(system: str) -> None:
     info = declaration(ENGINES[system].adapter)
-    assert traits_of({A: NodeView(A, telling=replace(info, traits=None))}) == info.traits
+    # Earlier releases didn't subtract their own polling from the traffic.
+    expected = info.traits and replace(info.traits, polls_cause_traffic=False)
+    assert traits_of({A: NodeView(A, telling=replace(info, traits=None))}) == expected
 
 
 def test_range_without_a_quorum_is_critical_and_starts_the_verdict() -> None:

@@ -45,11 +45,11 @@ NOTICES: Final[dict[NoticeCode, str]] = {
     "was-connected": "a node that might have been a remote shell has disconnected",
     "out-of-reach": "a node is unreachable from here, but its peers consider it alive",
     "began-empty": "all nodes restarted without data, and it is unknown whether they had any",
-    "setup-incomplete": "a step of the cluster's setup is missing",
     "owns-nothing": "a member owns no part of the data",
     "uneven-ownership": "one node owns much more of a keyspace than another node",
     "route-needed": "some members can be read only with --via or --map",
     "route-uncertain": "the route, instead of a node, might have made a connection fail",
+    "setup-incomplete": "a step of the cluster's setup is missing",
 }
 """Descriptions of the informational codes, which don't affect the exit status."""
 

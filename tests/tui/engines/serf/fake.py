@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import AsyncGenerator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 
 from msgspec.msgpack import encode
 
@@ -25,6 +25,10 @@ class Agent:
         """The gossip port of each member. By default, all members use one port."""
         self.encrypted = False
 
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with closing(writer):  # The test can end before the client's disconnection arrives.
+            await self._met(reader, writer)
+
     async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         unpacker = MSGPACK.Unpacker(raw=False)
         asked: tuple[str, int] | None = None
@@ -39,7 +43,6 @@ class Agent:
                 writer.write(encode({"Seq": seq, "Error": self.error}))
                 if not self.error:
                     writer.write(self._body(command))
-        writer.close()
 
     def _body(self, command: str) -> bytes:
         if command == "members":
@@ -63,7 +66,7 @@ class Agent:
     @asynccontextmanager
     async def up(self) -> AsyncGenerator[str]:
         """Listen, and yield the agent's address."""
-        server = await asyncio.start_server(self._met, "127.0.0.1", 0)
+        server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         try:
             yield f"serf://127.0.0.1:{server.sockets[0].getsockname()[1]}"
         finally:
@@ -76,7 +79,6 @@ class Deaf(Agent):
     async def _met(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while await reader.read(65_536):
             pass
-        writer.close()
 
 
 def free_ports(count: int) -> list[int]:
