@@ -137,6 +137,7 @@ async def test_traffic_excludes_the_logins_of_the_inspector(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     idle = await inspector.after_rounds()
+    idle.append(await inspector.until(lambda s: s.view.observed.links[0].messages_per_s >= 0))
     assert len(idle[-1].view.observed.links) == 12
     assert max(link.messages_per_s for seen in idle for link in seen.view.observed.links) == 0
     cluster.nodes[C1].packets += 10_000
