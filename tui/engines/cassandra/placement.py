@@ -108,7 +108,7 @@ def _walk(
     """Choose the first `count` nodes as replicas. At most `repeats` of these nodes can be in a rack
     that already has a replica.
     """
-    nodes: tuple[int, ...] = ()
+    nodes: list[int] = []
     used: tuple[str, ...] = ()
     for node in ring:
         if racks[node] not in used:
@@ -117,10 +117,10 @@ def _walk(
             repeats -= 1
         else:
             continue
-        nodes += (node,)
+        nodes.append(node)
         if len(nodes) == count:
             break
-    return nodes
+    return tuple(nodes)
 
 
 def under_replicated_ranges(
