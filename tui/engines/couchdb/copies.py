@@ -208,14 +208,15 @@ class ReplicaTracker:
         """
         self._first_round_at = self._first_round_at or at
         for shard, owners in plan.items():
-            self.faults.pop(shard, None)
+            faults = self.faults.pop(shard, None)  # Reinsertion moves the shard to the end.
             if shard in readings:
                 copies = readings[shard].items()
-                if faults := {node: c for node, c in copies if c.error or c.is_cut_off}:
-                    self.faults[shard] = faults
+                faults = {node: c for node, c in copies if c.error or c.is_cut_off}
                 self._record(shard, owners, {node: c for node, c in copies if not c.error}, at)
             elif shard in self._goals:
                 self._goals[shard] = self._goals.pop(shard)
+            if faults:
+                self.faults[shard] = faults
             self._urgent.pop(shard, None)
             for node, verification in self.verifications.items():
                 if node not in owners and self._round_at >= verification.since:

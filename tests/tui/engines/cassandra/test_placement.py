@@ -81,7 +81,16 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
         assert factors
         layout = place(owners, factors)
         actual = {end: {*owners_of(layout, index)} for index, end in enumerate(layout.ends)}
-        assert actual == {t.value: {h.name for h in found} for t, found in expected.items()}
+        assert actual.keys() == {token.value for token in expected}
+        # If a node has several tokens, the driver can list it twice and so omit another replica.
+        # Cassandra never does that, so those ranges have no reference.
+        reference = {
+            token.value: {host.name for host in found}
+            for token, found in expected.items()
+            if len(found) == len({*found})
+        }
+        assert reference
+        assert {end: actual[end] for end in reference} == reference
 
 
 def test_range_of_one_token_is_not_overlooked() -> None:

@@ -61,6 +61,7 @@ class FakeNode:
     packets: int = 0
     """Number of packets that the cluster's own work has sent to each peer."""
     requests: list[str] = field(default_factory=list[str])
+    anonymous_requests: int = 0
     running: asyncio.Event = field(default_factory=asyncio.Event)
     runner: web.ServerRunner | None = None
 
@@ -92,6 +93,7 @@ class FakeCluster:
 
         async def handle(request: web.BaseRequest) -> web.Response:
             node.requests.append(f"{request.method} {request.raw_path}")
+            node.anonymous_requests += "Authorization" not in request.headers
             await node.running.wait()
             if node.logins_hang and "Authorization" in request.headers:
                 await asyncio.Event().wait()

@@ -98,8 +98,8 @@ async def test_node_that_resumes_during_the_probe_has_no_error(
     monkeypatch.setattr(client, "PROBE_TIMEOUT_S", 30.0)
     node = cluster.nodes[C4]
     node.running.clear()
-    node.requests.clear()
-    await inspector.until(lambda _: len(node.requests) == 2)
+    node.anonymous_requests = 0
+    await inspector.until(lambda _: node.anonymous_requests)
     node.running.set()
     seen = await inspector.until(lambda seen: C4 in {*seen.poll.rows, *seen.poll.failures})
     assert seen.poll.failures == {}

@@ -108,10 +108,13 @@ async def test_full_disk_is_found_without_another_copy(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     cluster.put(shard_map("quiz", {WHOLE: [C2]}))
+    # The request for the copy's changes gets this response too. It fails, and the fault must remain.
     cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": {"file": 40_960}}
     seen = await inspector.finds("write-failed", "idle-member")
     seen.expect("space-short/write-failed", C2, "quiz", "disk space")
     assert C2 not in requirements(seen, "data")[0].nodes
+    cluster.nodes[C2].responses.clear()
+    await inspector.finds("idle-member")
 
 
 async def test_copies_that_were_split_on_one_node_are_counted_but_never_confirmed(
