@@ -30,7 +30,7 @@ async def test_thousand_nodes_get_the_right_verdict_from_few_views(fault: str) -
             cluster.extra_info[900] = "used_memory:9\r\nmaxmemory:5\r\nmaxmemory_policy:noeviction"
         elif fault == "killed":
             cluster.servers[900].close()
-        view, at, _ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", settle_s=0)
+        view, at, *_ = await read_cluster(f"redis://127.0.0.1:{cluster.ports[-1]}", settle_s=0)
     assert (status(view, at).fine, len(view.nodes)) == (not fault, 1_000)
     assert view.troubles[0].nodes == ((f"r{cluster.ports[900]}",) if fault else ())
     assert view.troubles[-1].subcode == "large-cluster"

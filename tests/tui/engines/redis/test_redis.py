@@ -22,7 +22,7 @@ from tui.cli.text.status_report import status
 from tui.compat.sources import poll_once
 from tui.recording.reader import Recording
 from tui.sources.polled import EngineError, ExternalClusterSource, open_adapter
-from tui.status.health.verdict import verdict
+from tui.status.health.findings import findings
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring, partitions_by_replica_count
 
@@ -94,7 +94,8 @@ async def test_killed_master_fails_over_and_returns_as_a_replica(
         )
         six.start(dead)
         await watcher.until("the end", lambda: bool(watcher.record(name).ended))
-        assert verdict(watcher.view, now()).text.startswith(f"{name} ")
+        news = {(each.code, each.nodes) for each in findings(watcher.view, now())}
+        assert ("node-recovered", (name,)) in news
         assert watcher.view.nodes[NodeId(name)].rule.master == successor
 
 

@@ -26,6 +26,7 @@ from tui.scene import Scene
 from tui.screens.node import screen as node
 from tui.sources import polled as foreign
 from tui.sources.polled import read_cluster
+from tui.status.health.findings import assess_health
 from tui.status.health.verdict import verdict
 from tui.status.state.agreement import agreement
 from tui.view.model import ClusterView
@@ -92,7 +93,9 @@ async def test_five_thousand_members_are_read_without_a_timeout() -> None:
     assert not trouble
     assert len(view.nodes) == len(members)
     assert agreement(view, now).observers == ("n1",)
-    assert verdict(view, now).tone == "good"
+    assessment = assess_health(view, now)
+    assert not any(finding.alarm for finding in assessment.findings)
+    assert [len(check.nodes) for check in assessment.unverified] == [len(members) - 1]
 
 
 async def test_slow_fold_does_not_make_reports_stale(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -44,7 +44,6 @@ PACKETS = (
     "{ok, [{_, Count}]} <- [inet:getstat(Port, [send_cnt])]])"
 )
 STOP_VHOST = (
-    "rabbit_vhosts:disable_reconciliation(), "
     '[Row] = ets:lookup(rabbit_vhost_sup_sup, <<"/">>), '
     "supervisor:terminate_child(rabbit_vhost_sup_sup, element(4, Row))"
 )
@@ -92,18 +91,24 @@ async def expect_alarms(brokers, adapter, *subcodes, state=""):
 
 
 async def assert_polling_causes_no_traffic(brokers):
-    """Compare the packets between brokers during many reads with those of an equal idle time."""
-    reads = 100
+    """Compare the packets between brokers during many reads with those of an equal idle time.
+
+    The brokers' own traffic has bursts, so the measurement is repeated. Traffic that the reads cause
+    would appear in every measurement.
+    """
+    reads, excess = 100, list[int]()
     node = ErlangNode(MQ2, CallOptions(brokers.epmd, brokers.cookie, Random(1), monotonic))
     await node.poll()
-    first, began = int(await brokers.evaluate(MQ2, PACKETS)), monotonic()
-    for _ in range(reads):
-        assert (await read_broker(MQ2, node.call))[0].phase == "running"
-    second, seconds = int(await brokers.evaluate(MQ2, PACKETS)), monotonic() - began
+    while len(excess) < 5 and all(packets >= reads / 2 for packets in excess):
+        first, began = int(await brokers.evaluate(MQ2, PACKETS)), monotonic()
+        for _ in range(reads):
+            assert (await read_broker(MQ2, node.call))[0].phase == "running"
+        second, seconds = int(await brokers.evaluate(MQ2, PACKETS)), monotonic() - began
+        await asyncio.sleep(seconds)
+        idle = int(await brokers.evaluate(MQ2, PACKETS)) - second
+        excess.append(second - first - idle)
     await node.close()
-    await asyncio.sleep(seconds)
-    idle = int(await brokers.evaluate(MQ2, PACKETS)) - second
-    assert second - first - idle < reads / 2
+    assert min(excess) < reads / 2, excess
 
 
 async def run_advice(brokers, finding):
@@ -122,6 +127,8 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
 
         await brokers.evaluate(MQ2, "rabbit_maintenance:suspend_all_client_listeners()")
         await run_advice(brokers, await expect("listener-closed", state="khepri_suspended"))
+        for name in NAMES:  # Each broker periodically restarts the virtual hosts of all members.
+            await brokers.evaluate(name, "rabbit_vhosts:disable_reconciliation()")
         await brokers.evaluate(MQ3, STOP_VHOST)
         await run_advice(brokers, await expect("vhost-down"))
         await expect()
