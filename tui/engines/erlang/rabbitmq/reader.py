@@ -1,7 +1,8 @@
 """Reads the state of the RabbitMQ broker on one node.
 
-Every call is local to the node. RabbitMQ's own status functions query all members, so they hang
-while one member is paused and would reconnect the sides of a partition.
+Every call to a broker with open listeners is local to the node. RabbitMQ's own status functions
+query all members, so they hang while one member is paused and would reconnect the sides of a
+partition.
 """
 
 from __future__ import annotations
@@ -192,22 +193,26 @@ class _BrokerReader:
 
     async def _with_service(self, broker: Broker) -> Broker:
         """Add everything that makes a running broker refuse clients."""
-        drained = RemoteCall(
-            "rabbit_maintenance", "is_being_drained_local_read", (Atom(self._node),)
-        )
-        in_maintenance, alarms, virtual_hosts, bound, *settings = await self._call(
-            [drained, *_SERVICE_CALLS]
-        )
-        self._require("RabbitMQ's maintenance mode", in_maintenance in ("true", "false"))
+        alarms, virtual_hosts, bound, *settings = await self._call([*_SERVICE_CALLS])
+        closed_ports = self._closed_ports(bound, settings)
+        # Mnesia can keep the maintenance table on a single member, and then reads it from there.
+        # Maintenance mode suspends all listeners, so open listeners make that call unnecessary.
+        is_listening = broker.store == "mnesia" and bool(items(bound)) and not closed_ports
         self._require(
             "RabbitMQ's alarms", isinstance(alarms, list), "the alarm handler did not respond"
         )
         return broker._replace(
             alarms=frozenset(_parse_alarms(self._node, alarms)),
-            in_maintenance=in_maintenance == "true",
-            closed_ports=self._closed_ports(bound, settings),
+            in_maintenance=not is_listening and await self._is_in_maintenance(),
+            closed_ports=closed_ports,
             stopped_virtual_hosts=self._stopped_virtual_hosts(virtual_hosts),
         )
+
+    async def _is_in_maintenance(self) -> bool:
+        call = RemoteCall("rabbit_maintenance", "is_being_drained_local_read", (Atom(self._node),))
+        (response,) = await self._call([call])
+        self._require("RabbitMQ's maintenance mode", response in ("true", "false"))
+        return response == "true"
 
     def _closed_ports(self, bound: CallAnswer, settings: list[CallAnswer]) -> frozenset[int]:
         subject = "RabbitMQ's listeners"

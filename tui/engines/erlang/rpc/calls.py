@@ -240,7 +240,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         *rabbitmq.KHEPRI_QUEUES,
         rabbitmq.RAFT_PROCESSES,
     ),
-    # These calls go only to a RabbitMQ broker, and none of them contacts another node.
+    # These calls go only to a RabbitMQ broker, and only the maintenance check can contact a peer.
     ("rabbit", "is_running", 0): ANYTHING,
     ("rabbit", "is_booting", 0): ANYTHING,
     ("rabbit_alarm", "get_alarms", 1): ((ALARMS_TIMEOUT_MS,),),
