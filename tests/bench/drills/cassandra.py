@@ -92,7 +92,10 @@ class Drill(System):
         peers = "SELECT peer FROM system.peers_v2"
         until(lambda: len(self._run(1, peers, role="cassandra")) == 3, "the superuser", 600)
         until(lambda: self._agree(role="cassandra"), "the nodes to meet", 300)
-        views = ("gossip_info", "internode_outbound", "pending_hints", "streaming", "settings")
+        views = (
+            "gossip_info", "internode_inbound", "internode_outbound", "pending_hints", "streaming",
+            "settings",
+        )  # fmt: skip
         for statement in (
             "ALTER KEYSPACE system_auth WITH replication = "
             "{'class': 'SimpleStrategy', 'replication_factor': 4}",

@@ -5,9 +5,9 @@
 `cassandras://` uses TLS and accepts the options `cacert`, `cert` and `key`.
 
 `client` reads one node through a `connection`, and `replies` has its statements. `liveness` finds
-the node's opinion of its peers, `links` finds its broken links, and `placement` computes the rings.
-`availability`, `health` and `streams` turn the reports of all nodes into findings, `recovery` turns
-them into stages, and `evidence` states what they verify.
+the node's opinion of its peers, `links` finds its broken links, `overload` finds dropped requests,
+and `placement` computes the rings. `availability`, `health` and `streams` turn the reports of all
+nodes into findings, `recovery` turns them into stages, and `evidence` states what they verify.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
 
     def fingerprint(self, reply: NodeReport) -> object:
         members = {n: (r.status, r.schema, r.client_address) for n, r in reply.gossip.items()}
-        return reply.topology, reply.down, members
+        return reply.topology, reply.down, reply.drops, members
 
     def describe(self, reply: NodeReport) -> PolledNode:
         state = self._state

@@ -93,6 +93,7 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
     yield from map(CandidateFinding, (*_check_links(state), *_check_withdrawn_nodes(state)))
     yield from _check_liveness_disagreement(state)
     yield from _check_client_ports(state)
+    yield from map(CandidateFinding, _check_dropped_requests(state))
 
 
 def _severity(shortage: Shortage) -> tuple[bool, bool, float]:
@@ -244,6 +245,18 @@ def _check_links(state: ClusterState) -> Iterator[Finding]:
             "the nodes consider each other up, but their messages aren't sent",
             ordered({name for link in links for name in link}), next_step=LINK_CAUSES,
             short_cause="messages aren't sent", short_step=LINK_STEP, subcode="link-broken",
+        )  # fmt: skip
+
+
+def _check_dropped_requests(state: ClusterState) -> Iterator[Finding]:
+    if names := ordered([name for name, report in state.reports.items() if report.drops]):
+        yield Finding(
+            "answers-slow", "Requests can time out",
+            f"{with_verb(names, 'drops', 'drop')} expired messages from other nodes", names,
+            next_step="the likely causes are overload (run nodetool tpstats), long pauses (run "
+            "nodetool gcstats), and clocks that differ (run date on each node); don't restart a "
+            "node under load, because its requests would move to the other nodes",
+            short_step=f"run nodetool tpstats on {joined(names, 1)}", subcode="messages-dropped",
         )  # fmt: skip
 
 

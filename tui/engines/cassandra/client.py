@@ -24,6 +24,7 @@ from tui.engines.cassandra.connection import (
 )
 from tui.engines.cassandra.links import LinkTracker
 from tui.engines.cassandra.liveness import CONFIRM_US, PeerLivenessTracker
+from tui.engines.cassandra.overload import DropTracker
 from tui.engines.cassandra.placement import TokenOwner, parse_replication_factors
 from tui.engines.cassandra.replies import (
     ALLOWED,
@@ -33,6 +34,7 @@ from tui.engines.cassandra.replies import (
     TABLES,
     GossipRow,
     HintRow,
+    InboundRow,
     KeyspaceRow,
     LocalRow,
     NodeReport,
@@ -62,7 +64,7 @@ FOLLOW_UP_US: Final = 3_000_000
 """Microseconds after a change at which they are read again, because the tables lag behind gossip."""
 GOSSIP_WAIT_S: Final = 4.0
 """Seconds to wait for `gossip_info` after the node has answered the other queries."""
-OPTIONAL: Final = (SettingRow, OutboundRow, HintRow, StreamRow)
+OPTIONAL: Final = (SettingRow, OutboundRow, InboundRow, HintRow, StreamRow)
 
 
 class NodeNames:
@@ -97,6 +99,7 @@ class CassandraClient:
         self._gossip_query: asyncio.Task[tuple[GossipRow, ...]] | None = None
         self._liveness = PeerLivenessTracker()
         self._links = LinkTracker()
+        self._drops = DropTracker()
         self._topology: Topology | None = None
         self._topology_due = 0
         self._membership: object = None
@@ -146,7 +149,7 @@ class CassandraClient:
         permission to read it, return no rows.
         """
         table, statement = TABLES[row], ALLOWED[row] + self._conditions.get(row, "")
-        if row is PeerRow and self._conditions:
+        if row in (PeerRow, InboundRow) and self._conditions:
             return ()
         try:
             rows = decode_rows(row, await connection.query(statement))
@@ -191,8 +194,9 @@ class CassandraClient:
         began_at = clock.now()
         query = self._gossip_query or asyncio.create_task(self._read(connection, GossipRow))
         self._gossip_query = query
-        outbound_rows, hint_rows, stream_rows = await asyncio.gather(
+        outbound_rows, inbound_rows, hint_rows, stream_rows = await asyncio.gather(
             self._read(connection, OutboundRow),
+            self._read(connection, InboundRow),
             self._read(connection, HintRow),
             self._read(connection, StreamRow),
         )
@@ -234,6 +238,7 @@ class CassandraClient:
             self._links.update(outbound, at),
             at,
             bool(self._conditions),
+            self._drops.update(inbound_rows, at),
         )
 
     async def _read_topology(self, connection: Connection) -> Topology:

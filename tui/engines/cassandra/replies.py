@@ -122,6 +122,11 @@ class OutboundRow(Struct, frozen=True):
     successful_connection_attempts: int = 0
 
 
+class InboundRow(Struct, frozen=True):
+    expired_count: int
+    """Number of messages from one peer that the node dropped, because their timeout had passed."""
+
+
 class HintRow(Struct, frozen=True):
     address: str | None
     port: int | None
@@ -173,6 +178,7 @@ TABLES: Final[dict[type, str]] = {
     SettingRow: "system_views.settings",
     GossipRow: "system_views.gossip_info",
     OutboundRow: "system_views.internode_outbound",
+    InboundRow: "system_views.internode_inbound",
     HintRow: "system_views.pending_hints",
     StreamRow: "system_views.streaming",
 }
@@ -300,6 +306,8 @@ class NodeReport(Struct, frozen=True):
     at: int
     is_probe: bool
     """Whether the node was asked only about itself. It then lists no other members or owners."""
+    drops: bool | None = False
+    """Whether the node keeps dropping messages from its peers, or None if that isn't known yet."""
 
     @property
     def name(self) -> NodeId:

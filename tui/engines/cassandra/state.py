@@ -126,6 +126,7 @@ class ClusterState:
         self.has_pending_estimate = not all(is_broken for *_, is_broken in links) or any(
             verdict.pending for report in reports.values() for verdict in report.verdicts.values()
         )
+        self.has_pending_estimate |= any(report.drops is None for report in reports.values())
         self.views: dict[frozenset[NodeId], list[NodeId]] = {}
         """The coordinators, by the members that they can't use."""
         for name, report in ((name, reports[name]) for name in self.compared):

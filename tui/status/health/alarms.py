@@ -18,7 +18,7 @@ WORDS: Final[dict[AlarmCode, str]] = {
     "data-lost": "acknowledged data is lost",
     "data-diverges": "the sides of a database accept writes that are not replicated between them",
     "move-stuck": "a migration of keys between two masters has stalled",
-    "answers-slow": "reads and writes succeed, but their latency is high",
+    "answers-slow": "the latency of reads and writes is high, so requests can time out",
     "copies-missing": "some keys have only one replica, or a node can't store or replicate new data",
     "no-spare": "all requests succeed, but one more failure would cause an outage",
     "space-short": "writes will soon be rejected because space is running out",

@@ -66,7 +66,7 @@ async def read_tables(servers: Servers, numbers: Iterable[int]) -> dict[str, Any
 async def create_schema(servers: Servers) -> None:
     """Create the role with the documented permissions, and the keyspace `shop`."""
     topology = "{'class': 'NetworkTopologyStrategy', 'dc1': 3}"
-    views = ("gossip_info", "internode_outbound", "pending_hints", "streaming", "settings")
+    views = [table for table in TABLES.values() if table.startswith("system_views.")]
     await execute(
         servers, 1,
         "ALTER KEYSPACE system_auth WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 4}",
@@ -76,7 +76,7 @@ async def create_schema(servers: Servers) -> None:
         f"CREATE ROLE IF NOT EXISTS monitor WITH LOGIN = true AND PASSWORD = '{MONITOR.password}'",
         "CREATE ROLE IF NOT EXISTS app WITH LOGIN = true AND PASSWORD = 'app'",
         "GRANT ALL ON KEYSPACE shop TO app",
-        *(f"GRANT SELECT ON system_views.{view} TO monitor" for view in views),
+        *(f"GRANT SELECT ON {view} TO monitor" for view in views),
         level=ALL,
     )  # fmt: skip
 

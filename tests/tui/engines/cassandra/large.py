@@ -67,7 +67,7 @@ class LargeCluster:
         if table == "keyspaces":
             replication = {"class": "NetworkTopologyStrategy", "dc1": "3"}
             yield "shop", {"keyspace_name": "shop", "replication": replication}
-        if table not in ("local", "peers_v2", "gossip_info", "internode_outbound"):
+        if table not in ("local", "peers_v2", "gossip_info") and "internode" not in table:
             return
         for host in self.hosts:
             yield host, {

@@ -35,6 +35,8 @@ ERROR, STARTUP, READY, AUTHENTICATE, QUERY, RESULT = 0, 1, 2, 3, 7, 8
 REGISTER, EVENT, AUTH_RESPONSE, AUTH_SUCCESS = 11, 12, 15, 16
 PASSWORD = "secret"
 GOSSIP = "system_views.gossip_info"
+INBOUND = "system_views.internode_inbound"
+"""The table that a recording may omit if no message has expired."""
 
 
 def read_case(name: str) -> dict[str, Any]:
@@ -152,7 +154,7 @@ class Recorded:
             return ERROR, error[0].to_bytes(4) + _string(error[1])
         if table == "login":
             return AUTH_SUCCESS, (-1).to_bytes(4, signed=True)
-        rows = self.nodes[node][table]
+        rows = self.nodes[node].get(table, []) if table == INBOUND else self.nodes[node][table]
         if table == GOSSIP:
             rows = [self._gossip_row(node, row) for row in rows]
         return RESULT, result_body([json.dumps(row).encode() for row in rows])

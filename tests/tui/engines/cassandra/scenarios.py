@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.tui.engines.cassandra.recorded import GOSSIP, Recorded, read_case
+from tests.tui.engines.cassandra.recorded import GOSSIP, INBOUND, Recorded, read_case
 from tests.tui.engines.scenario import Session, scenario
 from tui.engines.cassandra import client
 from tui.engines.cassandra.connection import Connection
@@ -232,7 +232,13 @@ async def join_with_a_failed_stream(session: Session) -> None:
 @scenario()
 async def minimal_permissions(session: Session) -> None:
     cluster = start(session, "healthy")
-    for view in ("internode_outbound", "pending_hints", "streaming", "settings"):
+    for view in (
+        "internode_inbound",
+        "internode_outbound",
+        "pending_hints",
+        "streaming",
+        "settings",
+    ):
         cluster.errors[f"system_views.{view}"] = 0x2100, "User monitor has no SELECT permission"
     await cluster.look(2)
 
@@ -310,6 +316,16 @@ async def waiting_messages(session: Session, counter: str, crashed: tuple[str, .
         link[counter] += 1
     link["pending_bytes"] = 0
     await cluster.look(2)
+
+
+@scenario(overload=((7, 50, 90),), one_pause=((7, 50, 50),), long_ago=((7, 7, 7),))
+async def expired_messages(session: Session, counts: tuple[int, ...]) -> None:
+    """Node 2 reports a series of counts of expired messages, and the last one stays."""
+    cluster = start(session, "healthy")
+    for count in counts:
+        cluster.nodes[N2][INBOUND] = [{"expired_count": count}]
+        await cluster.look(3)
+    await cluster.look(10)
 
 
 @scenario()

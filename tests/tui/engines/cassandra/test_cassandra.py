@@ -316,6 +316,17 @@ async def test_queue_of_a_busy_link_is_not_reported() -> None:
     assert not any(seen.diagnoses for seen in await scenarios.waiting_messages.run("busy"))
 
 
+async def test_node_that_keeps_dropping_messages_is_not_healthy() -> None:
+    before, _, overloaded, after = await scenarios.expired_messages.run("overload")
+    overloaded.expect("answers-slow/messages-dropped", N2, "tpstats")
+    assert (before.status.fine, overloaded.status.fine, after.status.fine) == (True, False, True)
+
+
+@pytest.mark.parametrize("variant", ["one_pause", "long_ago"])
+async def test_past_drops_are_not_reported(variant: str) -> None:
+    assert not any(seen.diagnoses for seen in await scenarios.expired_messages.run(variant))
+
+
 async def test_pause_is_an_alarm_only_when_the_failure_detector_would_react() -> None:
     _, short, long = await scenarios.pause.run()
     short.expect("node-silent/member-slow", N4)
@@ -397,11 +408,11 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
     assert {words[words.index(b"FROM") + 1].decode() for words in queries} == {
         "system.local", "system.peers_v2", "system_schema.keyspaces", "system_views.settings",
         "system_views.gossip_info", "system_views.internode_outbound", "system_views.pending_hints",
-        "system_views.streaming",
+        "system_views.streaming", "system_views.internode_inbound",
     }  # fmt: skip
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
-    # Each node gets one statement first, four per poll, and four more after 0, 3 and 33 seconds.
-    assert len(queries) == 4 * (1 + 4 * 35 + 4 * 3)
+    # Each node gets one statement first, five per poll, and four more after 0, 3 and 33 seconds.
+    assert len(queries) == 4 * (1 + 5 * 35 + 4 * 3)
 
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")

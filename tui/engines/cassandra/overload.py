@@ -1,0 +1,42 @@
+"""Finds the nodes that drop requests from their peers. This module does no I/O.
+
+A replica counts each message whose timeout has passed before it could be processed. The counter is
+cumulative, so it takes several readings. It also rises once at the end of a pause, which is no
+longer a fault by then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from tui.engines.cassandra.replies import InboundRow
+
+WATCH_US: Final = 2_000_000
+"""Microseconds for which a counter above zero must stay the same before it counts as steady."""
+BURST_US: Final = 1_000_000
+"""Microseconds within which drops count as one event."""
+RECENT_US: Final = 10_000_000
+"""Microseconds for which an event is remembered. Two events are a fault."""
+
+
+class DropTracker:
+    """The expired messages of one node."""
+
+    def __init__(self) -> None:
+        self._total: int | None = None
+        self._changed_at = 0
+        self._events: list[int] = []
+
+    def update(self, inbound: Iterable[InboundRow], at: int) -> bool | None:
+        """Record one reading, and return the value of `NodeReport.drops`."""
+        total = sum(row.expired_count for row in inbound)
+        self._events = [time for time in self._events if at - time < RECENT_US]
+        has_risen = self._total is not None and total > self._total
+        if has_risen and all(at - time >= BURST_US for time in self._events):
+            self._events.append(at)
+        if total != self._total:
+            self._total, self._changed_at = total, at
+        if len(self._events) > 1:
+            return True
+        return None if total and at - self._changed_at < WATCH_US else False
