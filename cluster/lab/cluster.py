@@ -31,7 +31,11 @@ from cluster.config import (
     RingConfig,
 )
 from cluster.facts import FaultHealed, FaultInjected, ProcessObserved
-from cluster.lab.cluster_file import architecture_of_directory, founding_architecture
+from cluster.lab.cluster_file import (
+    architecture_of_directory,
+    founding_architecture,
+    replicas_of_directory,
+)
 from cluster.lab.directory import (
     is_node_directory,
     stored_cluster_name,
@@ -126,6 +130,8 @@ class LabOptions(Struct, frozen=True):
     """Path of a Python file that defines additional room types."""
     reopen: bool = False
     """Whether to start all members of the cluster in `data`, even if they exceed `nodes`."""
+    replicas: int | None = None
+    """Number of replicas of each key, or None for the stored number or the default."""
 
 
 class Lab:
@@ -158,6 +164,7 @@ class Lab:
         self.nodes = LabNodes(self.root)
         self.architecture = ArchitectureConfig()
         """The cluster's architecture. `start` sets the final value."""
+        self._replicas = options.replicas
         self._undo_stack = UndoStack()
         self.links = LabLinks(self.nodes, facts, self._undo_stack)
         self._facts = facts
@@ -189,6 +196,8 @@ class Lab:
             await _wait_for_unlocked_directories(nodes)
             self._check_not_stopped()
             _make_directory(self.root)
+            if self.options.data:
+                self._replicas = replicas_of_directory(self.root, self.options.replicas)
             requested = founding_architecture(self.options.architecture, self.nodes.names())
             self.architecture = (
                 architecture_of_directory(self.root, requested) if self.options.data else requested
@@ -473,7 +482,7 @@ class Lab:
             allow_faults=self.options.allow_faults,
             seed=self.options.seed,
             architecture=self.architecture,
-            replicas=replication_factor_for(founders or self.options.nodes),
+            replicas=self._replicas or replication_factor_for(founders or self.options.nodes),
             log=self.options.log,
             rooms=self.options.rooms,
         )

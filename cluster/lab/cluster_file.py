@@ -1,7 +1,9 @@
-"""The file that records the architecture and the founders of a local cluster."""
+"""The files that record the architecture, the founders and the number of replicas of a local cluster."""
 
 from __future__ import annotations
 
+from collections.abc import Generator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -10,6 +12,7 @@ import msgspec
 from cluster.config import (
     ArchitectureConfig,
     ArchitectureName,
+    RingConfig,
 )
 from cluster.input_limits import METADATA_FILE_BYTES_MAX, read_file
 from cluster.lab.lab_facts import LabError
@@ -17,6 +20,7 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 
 CLUSTER_FILE: Final = "architecture.json"
+REPLICAS_FILE: Final = "replicas.json"
 _decoder = msgspec.json.Decoder(ArchitectureConfig)
 
 
@@ -35,7 +39,7 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
     Raise `LabError` if the directory contains a different architecture or is not accessible.
     """
     file = root / CLUSTER_FILE
-    try:
+    with _file_errors_as_lab_errors(file):
         if not file.exists():
             if any(root.glob("*/*")):  # Data without a cluster file is masterless.
                 return _check_architecture(root, ArchitectureConfig(), wanted)
@@ -44,6 +48,35 @@ def architecture_of_directory(root: Path, wanted: ArchitectureConfig) -> Archite
         return _check_architecture(
             root, _decoder.decode(read_file(file, METADATA_FILE_BYTES_MAX)), wanted
         )
+
+
+def replicas_of_directory(root: Path, wanted: int | None) -> int | None:
+    """Return the number of replicas of the cluster in `root`, or None if it has the default. A new
+    directory saves `wanted`.
+
+    Raise `LabError` if `wanted` differs from the number that the data was written with, because the
+    quorums of two different numbers needn't overlap.
+    """
+    file = root / REPLICAS_FILE
+    with _file_errors_as_lab_errors(file):
+        if wanted is not None and not any(root.glob("*/*")):
+            file.write_bytes(msgspec.json.encode(wanted))
+        stored = None
+        if file.exists():
+            stored = msgspec.json.decode(read_file(file, METADATA_FILE_BYTES_MAX), type=int)
+    if wanted not in (None, stored or RingConfig().replicas):
+        raise LabError(
+            f"{root} contains a cluster that was not created with --replicas {wanted}. Omit the "
+            "option or choose another data directory.",
+            kind="bad-replicas",
+        )
+    return stored
+
+
+@contextmanager
+def _file_errors_as_lab_errors(file: Path) -> Generator[None]:
+    try:
+        yield
     except OSError as error:
         raise LabError(f"Cannot use {file}: {error.strerror}.", kind="directory-unusable") from None
     except UNDECODABLE:

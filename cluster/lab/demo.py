@@ -66,6 +66,7 @@ class Demo:
                 profile=options.profile,
                 data=options.data,
                 architecture=options.architecture,
+                replicas=options.replicas,
             ),
             self._facts,
             server,
@@ -289,6 +290,8 @@ class UpOptions(Struct, frozen=True):
     architecture: ArchitectureName = "masterless"
     log: str = ""
     rooms: str = ""
+    replicas: int | None = None
+    """Number of replicas of each key, or None for the default."""
 
 
 class Stopping(asyncio.Event):
@@ -349,6 +352,7 @@ class UpCommand:
                 architecture=options.architecture,
                 log=options.log,
                 rooms=options.rooms,
+                replicas=options.replicas,
             ),
             LabFactEmitter(self._on_fact),
         )

@@ -23,3 +23,5 @@ class DemoOptions(Struct, frozen=True):
     architecture: ArchitectureName = "masterless"
     rooms: int = 40
     """Number of quiz rooms to open. It applies only to the masterless and single architectures."""
+    replicas: int | None = None
+    """Number of replicas of each key, or None for the default."""

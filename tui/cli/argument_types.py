@@ -117,6 +117,11 @@ def parse_node_count(text: str) -> int:
     return parse_whole_number(text, 1, 30, "number of nodes", "a whole number from 1 to 30")
 
 
+def parse_replica_count(text: str) -> int:
+    """Parse a number of replicas. The limit is `REPLICAS_MAX` of `cluster.runtime.options`."""
+    return parse_whole_number(text, 1, 9, "number of replicas", "a whole number from 1 to 9")
+
+
 def port(text: str) -> int:
     """Parse a TCP port number. Port 0 selects a free port."""
     return parse_whole_number(text, 0, 65_535, "port", "between 0 and 65535")

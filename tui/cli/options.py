@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import address, port, writable_file
+from tui.cli.argument_types import address, parse_replica_count, port, writable_file
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
 from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import Parser, Run
@@ -159,6 +159,28 @@ def appearance_from_args(
         glyphs=SETS[glyphs] if glyphs else None,
         motion=MOTION[motion] if motion else None,
     )
+
+
+def add_replicas_option(parser: Parser) -> None:
+    parser.add_argument(
+        "--replicas",
+        type=parse_replica_count,
+        metavar="N",
+        help="Number of replicas of each key, from 1 to 9; the default quorums are a majority of them (default: 3)",
+    )
+
+
+def replicas_from_args(args: argparse.Namespace, nodes: int) -> int | None:
+    """Return the value of `--replicas`. Raise `CommandError` if the cluster can't honour it."""
+    if args.replicas is not None and args.architecture not in (None, "masterless"):
+        message = (
+            f"--replicas applies only to the masterless architecture, not to {args.architecture}"
+        )
+        raise CommandError(message, EXIT_USAGE)
+    if args.replicas is not None and args.replicas > nodes:
+        message = f"--replicas {args.replicas} needs at least {args.replicas} nodes, but the cluster has {nodes}"
+        raise CommandError(message, EXIT_USAGE)
+    return args.replicas
 
 
 def add_log_option(parser: Parser) -> None:

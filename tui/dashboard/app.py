@@ -217,6 +217,7 @@ class MasterlessApp(App[int]):
             group=selection.group,
             tutorial=self.options.tutorial,
             finished_operations=self.keys.operations.finished,
+            quorums=self.keys.quorums,
         )
 
     def displayed_scene(self) -> Scene:

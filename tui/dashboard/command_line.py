@@ -35,7 +35,7 @@ from tui.draw.themes import AppearanceOptions
 from tui.keys import BY_ACTION
 from tui.line_editor import LINE_MAX, LineEditor, TypedLine
 from tui.names import Action
-from tui.view.key_operation import truncate_label
+from tui.view.key_operation import Quorums, truncate_label
 
 TOO_LONG: Final = f"Nothing was sent, because the input exceeded {LINE_MAX} characters."
 EMPTY_KEY: Final = "Nothing was written, because the key is empty."
@@ -190,7 +190,7 @@ class CommandLine:
                 self._state.selection = replace(
                     self._state.selection, screen="rooms", room=room, help=False
                 )
-            case ShowKey() | PutKey() | GetKey():
+            case ShowKey() | PutKey() | GetKey() | Quorums():
                 self._run_key_command(command)
             case ExplainTerm(word):
                 self._state.selection = replace(self._state.selection, term=word, help=False)
@@ -210,8 +210,10 @@ class CommandLine:
             case AppearanceOptions():
                 self._host.change_appearance(command)
 
-    def _run_key_command(self, command: ShowKey | PutKey | GetKey) -> None:
-        if isinstance(command, PutKey):
+    def _run_key_command(self, command: ShowKey | PutKey | GetKey | Quorums) -> None:
+        if isinstance(command, Quorums):
+            self._keys.set_quorums(command)
+        elif isinstance(command, PutKey):
             self._keys.submit_operation("put", command.key, command.value)
         elif isinstance(command, GetKey):
             self._keys.submit_operation("get", command.key)

@@ -19,7 +19,8 @@ from tui.dashboard.selection import open_screen
 from tui.dashboard.state import DashboardState
 from tui.recording.rec_format import RecordedMark
 from tui.status.stories.story_selection import update_saved_traces
-from tui.view.key_operation import KeyOperation, describe_operation, mark_label
+from tui.status.text.quorums import quorum_error, quorum_rule
+from tui.view.key_operation import KeyOperation, Quorums, describe_operation, mark_label
 
 LOOKUP_ONLY: Final = "Read-only: no quorum read was sent, because it could repair replicas."
 
@@ -28,6 +29,7 @@ class KeyControls:
     def __init__(self, state: DashboardState, feed: FactFeed, options: DashboardOptions) -> None:
         self._state, self._feed = state, feed
         self.followed_key = ""
+        self.quorums = Quorums()
         self.inspector = KeyInspector(state.request_repaint, options.read_replicas)
         self.operations = KeyOperations(options.store, self._on_operation)
 
@@ -37,6 +39,16 @@ class KeyControls:
         self.inspector.show_key(key)
         look = replace(self._state.selection.look, story=None, step=None, only=None)
         self._state.selection = replace(self._state.selection, partition=None, look=look)
+
+    def set_quorums(self, chosen: Quorums) -> None:
+        """Set the quorums of the user's later reads and writes, and say what they guarantee."""
+        view = self._feed.view
+        problem = READ_ONLY if self.operations.store is None else quorum_error(view, chosen)
+        if problem or (rule := quorum_rule(view, chosen)) is None:
+            self._state.show_notice(problem)
+            return
+        self.quorums = chosen
+        self._state.show_notice(rule.summary)
 
     def submit_operation(self, kind: Literal["put", "get"], key: str, value: str = "") -> None:
         """Read or write a key. A read-only dashboard can't send the request. For a read, it opens
@@ -53,7 +65,8 @@ class KeyControls:
             return
         now = self._feed.live_time()
         node = choose_node(self._feed.view, now, key, self._state.selection.selected)
-        operation = KeyOperation(kind, key, value, node or NOBODY, now)
+        r, w = self.quorums.r, self.quorums.w
+        operation = KeyOperation(kind, key, value, node or NOBODY, now, r=r, w=w)
         if problem := validation_error(operation) or ("" if node else "no node is running"):
             self._state.show_notice(f"Nothing was sent, because {problem}.")
             return

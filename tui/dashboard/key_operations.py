@@ -25,6 +25,8 @@ PENDING_MAX: Final = 8
 """Operations that may be running or waiting, including those of browser viewers."""
 FINISHED_MAX: Final = 256
 """Number of finished operations that are kept to recognize stale reads."""
+QUORUM_MAX: Final = 999
+"""Largest quorum that is sent. A node rejects any quorum above its number of replicas."""
 READ_ONLY: Final = "This view is read-only. Only the demo and the simulator accept writes."
 WORKLOAD_PREFIX: Final = "quiz/"
 """The keys of the built-in workload. Its audit would count an overwritten key as a lost write."""
@@ -62,6 +64,8 @@ def validation_error(operation: KeyOperation) -> str:
         return f"the dashboard accepts keys and values of up to {LINE_MAX} characters"
     if not (operation.key + operation.value).isprintable():
         return "the dashboard doesn't accept control characters"
+    if not (0 <= operation.r <= QUORUM_MAX and 0 <= operation.w <= QUORUM_MAX):
+        return f"a quorum must be between 1 and {QUORUM_MAX}"
     if operation.kind == "put" and operation.key.startswith(WORKLOAD_PREFIX):
         return f"keys that start with {WORKLOAD_PREFIX} are reserved for the quiz workload"
     return ""

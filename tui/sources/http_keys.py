@@ -37,10 +37,10 @@ class HttpKeyStore:
         try:
             async with client:
                 if operation.kind == "put":
-                    result = await client.put(operation.key, operation.value)
+                    result = await client.put(operation.key, operation.value, w=operation.w or None)
                     finished = replace(operation, outcome="ok", siblings=result.siblings)
                 else:
-                    result = await client.get(operation.key)
+                    result = await client.get(operation.key, r=operation.r or None)
                     values = tuple(map(format_stored_value, result.values))
                     finished = replace(
                         operation, outcome="ok" if values else "absent", values=values

@@ -8,12 +8,20 @@ from msgspec.structs import replace
 
 from cluster.api.routes_kv import describe_replica
 from cluster.messages import ReadResponse, Refusal, WriteResponse
-from cluster.sim.interactive.manual_requests import RequestResult
+from cluster.sim.interactive.manual_requests import ManualRequest, RequestResult
 from cluster.values.members import NodeId
 from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions, live_siblings
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
+
+
+def to_request(number: int, operation: KeyOperation) -> ManualRequest:
+    """Return the request that performs a key operation in a simulation."""
+    key, value = operation.key.encode(), operation.value.encode()
+    return ManualRequest(
+        number, operation.kind, operation.node, key, value, r=operation.r, w=operation.w
+    )
 
 
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:

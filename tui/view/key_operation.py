@@ -43,6 +43,13 @@ STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
 """A phrase and a sentence that explain why a stale read succeeded."""
 
 
+class Quorums(Struct, frozen=True):
+    """The read and write quorums that the user has chosen. Zero selects the cluster's default."""
+
+    r: int = 0
+    w: int = 0
+
+
 class MissedWrite(Struct, frozen=True):
     """The acknowledged write that a stale read didn't return."""
 
@@ -76,6 +83,10 @@ class KeyOperation(Struct, frozen=True):
     """The nodes in `replicas` that don't own the key."""
     missed: MissedWrite | None = None
     """The write that a stale read missed, or None if the operation isn't a stale read."""
+    r: int = 0
+    """The read quorum, or 0 for the cluster's default."""
+    w: int = 0
+    """The write quorum, or 0 for the cluster's default."""
 
 
 class KeyStore(Protocol):

@@ -40,6 +40,8 @@ class Setup(Struct, frozen=True, tag="setup"):
     """Total operations per second. A value of 0 disables the key workload."""
     profile: ProfileName | None = None
     """The nodes' timing profile, or None to choose it by the size of the cluster."""
+    replicas: int = 3
+    """Number of replicas of each key (N). The default quorums are a majority of them."""
 
 
 class Play(Struct, frozen=True, tag="play"):

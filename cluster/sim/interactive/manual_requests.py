@@ -36,6 +36,10 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     node: NodeId
     key: bytes
     value: bytes = b""
+    r: int = 0
+    """The quorum of a get, or 0 for the cluster's default, which the read before a put always uses."""
+    w: int = 0
+    """The write quorum, or 0 for the cluster's default."""
 
 
 class ReplicaQuery(Struct, frozen=True, tag="replicas"):
@@ -94,12 +98,16 @@ class ManualRequests:
                 return
             # A write can succeed where a read can't. Without a context, it replaces nothing.
             context = response.versions.context if isinstance(response, ReadResponse) else {}
-            put = PutRequest(request.key, request.value, "text/plain", context, trace=True)
+            put = PutRequest(
+                request.key, request.value, "text/plain", context, request.w, trace=True
+            )
             self._open[number] = world.takes(request.node)
             world.ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
-        world.ask(request.node, GetRequest(request.key, trace=request.kind == "get"), on_read)
+        is_get = request.kind == "get"
+        get = GetRequest(request.key, request.r if is_get else 0, trace=is_get)
+        world.ask(request.node, get, on_read)
 
     def take_results(self) -> list[RequestResult]:
         results, self._results = self._results, []

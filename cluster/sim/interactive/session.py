@@ -106,9 +106,8 @@ class WatchedWorld:
         options = draw_options(setup.seed, setup.faults, setup.duration_us, setup.nodes)
         options = replace(options, replicas=3, read_quorum=2, write_quorum=2)
         kind = "majority" if setup.faults == "voters" else setup.architecture
-        self.world = World(
-            setup.seed, config_for_cluster(setup.nodes, kind, setup.profile), options.conditions
-        )
+        config = config_for_cluster(setup.nodes, kind, setup.profile, setup.replicas)
+        self.world = World(setup.seed, config, options.conditions)
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
         self.requests = ManualRequests(self.world)
@@ -296,7 +295,10 @@ def sample_evenly(names: Sequence[str], count: int) -> list[str]:
 
 
 def config_for_cluster(
-    nodes: int, kind: ArchitectureName = "masterless", profile_name: ProfileName | None = None
+    nodes: int,
+    kind: ArchitectureName = "masterless",
+    profile_name: ProfileName | None = None,
+    replicas: int = 3,
 ) -> Config:
     """Return the node configuration for a simulated cluster of this size."""
     profile = PROFILES[profile_name] if profile_name else DEMO if nodes < LARGE else LAN
@@ -308,7 +310,8 @@ def config_for_cluster(
     founders = tuple(node_names(nodes)) if kind != "masterless" else ()
     return replace(
         profile,
-        ring=RingConfig(partitions=partitions, replicas=3),
+        ring=RingConfig(partitions=partitions, replicas=replicas),
+        data=replace(profile.data, read_quorum=replicas // 2 + 1, write_quorum=replicas // 2 + 1),
         observe=observe,
         architecture=ArchitectureConfig(kind=kind, founders=founders),
     )

@@ -10,7 +10,12 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from cluster.input_limits import parse_json
-from tui.cli.argument_types import address, parse_header_value, read_standard_input
+from tui.cli.argument_types import (
+    address,
+    parse_header_value,
+    parse_replica_count,
+    read_standard_input,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect
 from tui.cli.options import ADDRESS_HELP
@@ -58,6 +63,17 @@ def add(commands: Commands) -> None:
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
             _add_crdt_update_options(sub)
         sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
+        letter, kind, role = (
+            ("r", "read", "respond") if verb == "get" else ("w", "write", "store the write")
+        )
+        sub.add_argument(
+            f"-{letter}",
+            f"--{kind}-quorum",
+            dest="quorum",
+            type=parse_replica_count,
+            metavar=letter.upper(),
+            help=f"Number of nodes that must {role} (default: a majority of the replicas)",
+        )
         if verb in ("put", "delete"):
             sub.add_argument(
                 "--context",
@@ -186,9 +202,11 @@ def _send(args: argparse.Namespace) -> KeyResult:
     with connect(args.at) as client:
         try:
             if args.verb == "put":
-                return client.put(key, body, context=args.context, content_type=args.type)
+                return client.put(
+                    key, body, context=args.context, content_type=args.type, w=args.quorum
+                )
             if args.verb == "delete":
-                return client.delete(key, context=args.context)
+                return client.delete(key, context=args.context, w=args.quorum)
         except ClientError as error:
             if error.code != "bad header" or _is_valid_causal_context(args.context):
                 raise
@@ -198,8 +216,8 @@ def _send(args: argparse.Namespace) -> KeyResult:
             )
             raise CommandError(message, EXIT_USAGE, "rejected") from None
         if args.verb == "update":
-            return client.update(key, args.type, parse_json(body))
-        return client.get(key)
+            return client.update(key, args.type, parse_json(body), w=args.quorum)
+        return client.get(key, r=args.quorum)
 
 
 def kv(args: argparse.Namespace) -> int:

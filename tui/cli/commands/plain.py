@@ -57,7 +57,7 @@ async def follow_demo(
     kind = options.architecture
     count = counted(options.nodes, "node")
     summary = f"seed {options.seed}, {count}, {options.profile} profile"
-    if replication_factor_for(options.nodes) == 1:
+    if (options.replicas or replication_factor_for(options.nodes)) == 1:
         summary += f", {ONE_COPY}"
     print_line(f"{clock(now_us())}  --  {summary}" + (f", {kind}" if kind != "masterless" else ""))
     demo = Demo(options, on_fact)

@@ -16,11 +16,13 @@ from tui.cli.options import (
     PLAIN_HELP,
     add_appearance_options,
     add_log_option,
+    add_replicas_option,
     add_serve_options,
     appearance_from_args,
     create_browser_page,
     open_log,
     print_and_log,
+    replicas_from_args,
     serve_errors_as_command_errors,
 )
 from tui.cli.output import print_streaming_line, warn
@@ -37,6 +39,7 @@ def add(commands: Commands) -> None:
     parser.add_argument("--nodes", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
     _add_profile_option(parser)
     _add_architecture_option(parser)
+    add_replicas_option(parser)
     parser.add_argument(
         "--seed",
         type=int,
@@ -64,6 +67,7 @@ def add(commands: Commands) -> None:
     )
     _add_profile_option(parser)
     _add_architecture_option(parser)
+    add_replicas_option(parser)
     add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
     add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
     add("--json", action="store_true", help="Print one line of JSON for each node that starts")
@@ -119,7 +123,11 @@ def demo(args: argparse.Namespace) -> int:
 
     seed = args.seed if args.seed is not None else fresh_seed()
     options = DemoOptions(
-        nodes=args.nodes, profile=args.profile, seed=seed, architecture=args.architecture
+        nodes=args.nodes,
+        profile=args.profile,
+        seed=seed,
+        architecture=args.architecture,
+        replicas=replicas_from_args(args, args.nodes),
     )
     log = open_log(args)
     try:
@@ -181,6 +189,7 @@ def up(args: argparse.Namespace) -> int:
         architecture=args.architecture,
         log=os.path.abspath(args.log) if args.log else "",
         rooms=os.path.abspath(args.rooms) if args.rooms else "",
+        replicas=replicas_from_args(args, args.nodes),
     )
     file = BoundedLogFile(args.log) if args.log else None
 

@@ -21,9 +21,11 @@ from tui.cli.options import (
     ARCHITECTURES,
     JSON_HELP,
     add_appearance_options,
+    add_replicas_option,
     add_serve_options,
     appearance_from_args,
     create_browser_page,
+    replicas_from_args,
     serve_errors_as_command_errors,
 )
 from tui.cli.parser import Commands, Parser
@@ -131,6 +133,7 @@ def add(commands: Commands) -> None:
         help="Simulation speed relative to real time, from 0.1 to 100 (default: 1)",
     )
     add("--architecture", choices=ARCHITECTURES, metavar="NAME", help=ARCHITECTURE_HELP)
+    add_replicas_option(command)
     add_serve_options(command)
     add(
         "--record",
@@ -273,6 +276,9 @@ def sim(args: argparse.Namespace) -> int:
         raise CommandError(message, EXIT_USAGE)
     if args.serve is not None or args.host is not None:
         raise CommandError("--check cannot be used with --serve or --host", EXIT_USAGE)
+    if args.replicas is not None:
+        message = "--check cannot be used with --replicas, because each seed chooses N, R and W"
+        raise CommandError(message, EXIT_USAGE)
     args.faults = args.faults or "hell"
     files = OutputFiles(args.history, args.elle, args.shiviz)
     if args.seeds is not None and (args.seed is not None or args.only is not None or any(files)):
@@ -329,6 +335,7 @@ def watch_or_record_simulation(args: argparse.Namespace) -> int:
         duration_us=lasting_us,
         rooms=rooms,
         architecture=args.architecture or "masterless",
+        replicas=replicas_from_args(args, nodes) or 3,
     )
     if recorded is not None:
         from tui.cli.commands.sim_recording import planned_faults, record_simulation

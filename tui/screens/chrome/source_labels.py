@@ -9,6 +9,7 @@ from tui.draw.frame import Button, Frame
 from tui.draw.panel import first_fitting, fit
 from tui.scene import Scene
 from tui.status.state.masters import architecture_of
+from tui.status.text.quorums import quorum_rule
 from tui.view.text_width import text_width
 
 GAP: Final = 2
@@ -38,6 +39,8 @@ def source_labels(scene: Scene, width: int) -> list[SourceLabel]:
     labels = [SourceLabel(f"{first}{more}", "title", short_forms=forms)]
     if (architecture := architecture_of(scene.view)) != "masterless":
         labels.append(SourceLabel(architecture, "crown"))
+    if (scene.quorums.r or scene.quorums.w) and (rule := quorum_rule(scene.view, scene.quorums)):
+        labels.append(SourceLabel(rule.label, "good" if rule.overlaps else "warn"))
     if scene.view.sample is not None:
         watched = f"{scene.view.sample.nodes:,} nodes, {len(scene.view.sample.watched)} sampled"
         labels.append(SourceLabel(watched, "muted", is_sample=True))

@@ -36,6 +36,7 @@ from tui.status.state.coverage import common_ring, node_state
 from tui.status.state.placement import Location, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
+from tui.status.text.quorums import quorum_rule
 from tui.view.format import StatusLine, counted, format_running_time, latency, listed
 from tui.view.key_inspection import CopyRelation, Inspection, KeyCopy, KeyReadResult
 from tui.view.key_operation import describe_operation, truncate_label
@@ -74,6 +75,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_key_row(frame, scene, top, keys, seen.typing or seen.key)
     body = _paint_replicas(frame, scene, body, seen)
     body = _paint_last_operation(frame, scene, body, seen.key)
+    body = _paint_quorums(frame, scene, body)
     if seen.readings and body.height >= len(seen.readings) + 5:
         body, bottom = body.split_bottom(len(seen.readings) + 2)
         _paint_reads(frame, bottom, seen.readings)
@@ -248,6 +250,22 @@ def _paint_last_operation(frame: Frame, scene: Scene, area: Box, key: str) -> Bo
     role = "bad" if operation.missed else _OUTCOME_ROLES.get(operation.outcome, "")
     for row, line in enumerate(lines):
         _paint_line(frame, inner, row, line, role)
+    return rest
+
+
+def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> Box:
+    """Draw what the user's quorums guarantee, and return the part of the area that is still free."""
+    if not scene.writable or (rule := quorum_rule(scene.view, scene.quorums)) is None:
+        return area
+    lines = wrap(rule.explanation, max(10, area.width - 4))
+    is_chosen = bool(scene.quorums.r or scene.quorums.w)
+    if area.height < len(lines) + (2 if is_chosen else 10):  # The defaults yield to other panels.
+        return area
+    box, rest = area.split_top(len(lines) + 2)
+    status = (":quorum r=1 w=1 changes them",) if scene.takes_keys else ()
+    inner = paint_panel(frame, box, "Your quorums", subtitle=rule.label, status=status)
+    for row, line in enumerate(lines):
+        _paint_line(frame, inner, row, line, "" if rule.overlaps else "warn")
     return rest
 
 

@@ -217,6 +217,7 @@ def _placement_rules(
     write, read = write_and_read_quorums(scene.view)
     if not state.has_ring or not write:
         return []
+    write, read = scene.quorums.w or write, scene.quorums.r or read
     return [
         (f"N = {ring.replicas}", f"Each key is stored on {counted(ring.replicas, 'node')}."),
         (f"W = {write}", f"A write succeeds once it is on {counted(write, 'disk')}."),
@@ -226,7 +227,9 @@ def _placement_rules(
 
 def _short_placement_rules(scene: Scene, ring: RingTable) -> list[str]:
     write, read = write_and_read_quorums(scene.view)
-    figures = f"N = {ring.replicas}   W = {write}   R = {read}"
+    figures = (
+        f"N = {ring.replicas}   W = {scene.quorums.w or write}   R = {scene.quorums.r or read}"
+    )
     return [figures] if write else []
 
 

@@ -14,8 +14,14 @@ from msgspec.structs import replace
 from cluster.values.members import NodeId
 from tui.status.details.key_detail import locate_key
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import write_and_read_quorums
-from tui.view.key_operation import KeyOperation, MissedWrite, StaleCause, format_stored_value
+from tui.status.text.quorums import quorum_rule
+from tui.view.key_operation import (
+    KeyOperation,
+    MissedWrite,
+    Quorums,
+    StaleCause,
+    format_stored_value,
+)
 from tui.view.model import ClusterView
 
 
@@ -64,6 +70,5 @@ def _find_stale_cause(read: KeyOperation, write: KeyOperation, view: ClusterView
         return "other-master"
     if read.fallbacks or write.fallbacks:
         return "sloppy-quorum"
-    node = view.nodes.get(read.node)
-    is_small = node and node.ring and 0 < sum(write_and_read_quorums(view)) <= node.ring.replicas
-    return "small-quorums" if is_small else "rings-differ"
+    rule = quorum_rule(view, Quorums(read.r, write.w))
+    return "small-quorums" if rule and not rule.overlaps else "rings-differ"

@@ -1,0 +1,78 @@
+"""Choosing N, R and W."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+import masterless
+from cluster.config import SECOND
+from cluster.lab.cluster_file import replicas_of_directory
+from cluster.lab.lab_facts import LabError
+from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.session import WatchedWorld
+from cluster.values.members import NodeId
+from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text
+from tui.cli.errors import CommandError
+from tui.commands import InvalidCommandError, parse_quorums
+from tui.dashboard.options import DashboardOptions
+from tui.sources.simulated_keys import to_request, with_result
+from tui.view.key_operation import KeyOperation, Quorums
+from tui.view.model import ClusterView
+
+
+class EchoStore:
+    async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        return operation
+
+
+async def test_quorums_apply_to_later_operations_and_the_screen_rates_them() -> None:
+    app = dashboard(hands=FakeHands(), options=DashboardOptions(screen="key", store=EchoStore()))
+    app.keys.inspector.refusal = "The nodes of this test are not running."
+    async with app.run_test(size=(80, 24)) as pilot:
+        await see_cluster(pilot)
+        for line in ("quorum R=1 w=2", "quorum r=4", "get cat"):
+            app.command_line.run_command(line)
+        await see(pilot, lambda: bool(app.keys.operations.finished))
+        assert [(each.r, each.w) for each in app.keys.operations.finished] == [(1, 2)]
+        await see_text(pilot, "R=1 + W=2 ≤ N=3")
+        app.command_line.run_command("quorum default")
+        assert app.keys.quorums == Quorums()
+        assert "R=2 + W=2 > N=3" in app.state.notice
+
+
+@pytest.mark.parametrize("text", ["r=0", "r=1 r=2", "n=3", "1 1", "w=-1", "r=", "r=١"])
+def test_invalid_quorums_are_rejected(text: str) -> None:
+    with pytest.raises(InvalidCommandError):
+        parse_quorums(text)
+
+
+def test_simulation_uses_the_chosen_replicas_and_quorums() -> None:
+    watched = WatchedWorld(Setup(1, 5, rooms=0, answers_per_s=0, replicas=5))
+    watched.world.run(watched.world.now + 4 * SECOND)
+    counts: list[int] = []
+    for kind, r, w in (("put", 0, 0), ("put", 0, 5), ("get", 1, 0), ("get", 4, 0)):
+        operation = KeyOperation(kind, "cat", "meow", NodeId("n1"), r=r, w=w)
+        watched.act(to_request(len(counts), operation))
+        watched.world.run(watched.world.now + SECOND // 2)
+        counts.append(len(with_result(operation, watched.requests.take_results()[0]).replicas))
+    assert counts == [3, 5, 1, 4]
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["up 3 --replicas 4", "demo --architecture failover --replicas 2", "sim --check --replicas 2"],
+)
+def test_replicas_that_the_cluster_cannot_honour_are_a_usage_error(line: str) -> None:
+    args = masterless.parser(line.split(), "masterless").parse_args(line.split())
+    with pytest.raises(CommandError, match="--replicas"):
+        args.run(args)
+
+
+def test_data_directory_keeps_its_number_of_replicas(tmp_path: Path) -> None:
+    assert replicas_of_directory(tmp_path, 5) == 5
+    (tmp_path / "n1" / "data").mkdir(parents=True)
+    assert replicas_of_directory(tmp_path, None) == 5
+    with pytest.raises(LabError):
+        replicas_of_directory(tmp_path, 3)
