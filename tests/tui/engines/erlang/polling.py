@@ -38,7 +38,7 @@ async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Po
         look = await adapter.look(250_000)
         if condition(look):
             return look
-        assert monotonic() < deadline, look
+        assert monotonic() < deadline, (look.findings, look.skipped_checks, look.unsettled)
         await asyncio.sleep(0.01)
 
 

@@ -21,6 +21,9 @@ _VM_OPTIONS: Final = (
     "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none -start_epmd false "
     "-kernel inet_dist_use_interface {127,0,0,1}"
 )
+_NO_RECONCILIATION: Final = "-rabbit vhost_process_reconciliation_enabled false"
+"""Keeps a stopped virtual host down. RabbitMQ 4 schedules its restart whenever a broker joins, and
+disabling the setting later doesn't cancel that timer."""
 
 
 class Brokers(Beams):
@@ -61,7 +64,7 @@ class Brokers(Beams):
         return await self._run(
             *("env", "RUNNING_UNDER_SYSTEMD=1", f"RABBITMQ_NODENAME={name}"),
             *(f"RABBITMQ_DIST_PORT={free_port()}", f"RABBITMQ_CONFIG_FILE={config}"),
-            f"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS={_VM_OPTIONS}",
+            f"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS={_VM_OPTIONS} {_NO_RECONCILIATION}",
             *self._shared_settings(),
             str(self._scripts / "rabbitmq-server"),
         )

@@ -122,15 +122,13 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
     async with opened(brokers.address(MQ1)) as adapter:
         expect = partial(expect_alarms, brokers, adapter)
         await until(adapter, lambda poll: len(poll.rows) == 3)
+        await brokers.evaluate(MQ3, STOP_VHOST)
+        await run_advice(brokers, await expect("vhost-down"))
         await expect(state="khepri_healthy")
         await assert_polling_causes_no_traffic(brokers)
 
         await brokers.evaluate(MQ2, "rabbit_maintenance:suspend_all_client_listeners()")
         await run_advice(brokers, await expect("listener-closed", state="khepri_suspended"))
-        for name in NAMES:  # Each broker periodically restarts the virtual hosts of all members.
-            await brokers.evaluate(name, "rabbit_vhosts:disable_reconciliation()")
-        await brokers.evaluate(MQ3, STOP_VHOST)
-        await run_advice(brokers, await expect("vhost-down"))
         await expect()
 
     brokers.servers[MQ2].kill()
