@@ -425,6 +425,10 @@ class Node:
             self.transfers.run_pending()
             self.antientropy.schedule_early_round(name)
 
+    def _on_members_settled(self) -> None:
+        self.placement.rebuild_ring()
+        self.transfers.members_settled()
+
     def _on_ring_changed(self, old: Ring, new: Ring) -> None:
         if self.policy.merges:
             self.transfers.ring_changed(old, new)
@@ -550,7 +554,7 @@ class Node:
             "pulse": self._on_metrics_timer,
             "flow": lambda timer, _late: self.flows.on_timer(timer[1]),
             "ops": lambda _timer, _late: self.coordinator.check_timeouts(),
-            "ring": lambda _timer, _late: self.placement.rebuild_ring(),
+            "ring": lambda _timer, _late: self._on_members_settled(),
             "nack": lambda timer, _late: self.prober.proxy_ping_timed_out(int(timer[1])),
             "reap": lambda _timer, _late: self.reaper.tick(),
             "push-pull": lambda _timer, _late: self.view_exchange.push_pull(),

@@ -81,6 +81,15 @@ class Placement:
         self._out.emit(RingChanged(self.ring_table(), gained, len(owned_before - owned_after)))
         self.on_changed(old, self.ring)
 
+    def is_alone(self) -> bool:
+        """Return whether the ring was built without any other member. With a fixed master, a ring
+        that was built from several members can also have only one owner.
+        """
+        if len(self.ring.members) > 1:
+            return False
+        names = self._members.ring_members()
+        return len(names) < 2 or self._build_ring(names).digest != self.ring.digest
+
     def has_quorum_of_members(self) -> bool:
         """Return whether the ring has enough members for a write quorum.
 

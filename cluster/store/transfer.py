@@ -149,11 +149,17 @@ class Transfers:
         """Restart the transfer of every owned partition, because this node is joining or was
         removed from the ring.
         """
-        self._alone = len(self._placement.ring.members) == 1
+        self._alone = self._placement.is_alone()
         self.source.mark_all_incomplete()
         for partition in list(self._transfers):
             self._remove_transfer(partition)
         self.refresh()
+
+    def members_settled(self) -> None:
+        """Start the transfers of a joining node whose ring is the same with the other members."""
+        if self._alone and not self._placement.is_alone():
+            self._alone = False
+            self.run_pending()
 
     def ring_changed(self, old: Ring, new: Ring) -> None:
         """Start transfers for the partitions that this node has gained in a ring change."""

@@ -7,11 +7,12 @@ import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any
+from typing import Any, get_args
 
 import pytest
 
 import masterless
+from cluster.config import ArchitectureName
 from masterless import ClusterError, ConflictError, RequestError, Simulation
 from tests.client.support import ROOT, refusing_address
 
@@ -136,6 +137,17 @@ def test_status_reports_a_dead_node_until_it_restarts() -> None:
     assert simulation.add() == "n5"
     simulation.wait_until_ready()
     assert simulation.status().healthy
+
+
+@pytest.mark.parametrize("architecture", get_args(ArchitectureName))
+def test_two_nodes_become_ready_and_survive_a_pause(architecture: ArchitectureName) -> None:
+    simulation = Simulation(2, architecture=architecture)
+    simulation.client().put("k", b"v")
+    simulation.pause("n2")
+    simulation.run(4)  # Long enough for a fixed master to remove its only worker.
+    simulation.resume("n2")
+    simulation.wait_until_ready()
+    assert simulation.client().get("k").value == b"v"
 
 
 def test_recording_has_facts_and_a_status(tmp_path: Path) -> None:

@@ -119,8 +119,8 @@ def _is_healed(update: IncidentUpdate, crossings: list[_Crossing]) -> bool:
 
 
 def _update_hints(update: IncidentUpdate, held: dict[NodeId, int]) -> None:
-    """Update the stage in which each side holds hints for the others. Its count falls when a side
-    removes the others from its ring, because that side's hints then go to the new replicas.
+    """Update the stage in which each side holds hints for the other sides. Its count falls when a
+    side removes the unreachable nodes from its ring, because its hints then go to the new replicas.
     """
     if held:
         update.begin_stage("hints", update.fact.at, next(iter(held)))
