@@ -6,7 +6,8 @@ SIGTERM and SIGHUP blocked (see `processes.CleanupProcess`), so neither Ctrl-C n
 early. It runs as a script under `python -I -S`, so it imports only fast standard modules.
 
 Each input line is a command: `+PID` registers a process, `-PID` unregisters it, and `dPATH`
-registers a directory.
+registers a directory. `eNAME=VALUE` registers all processes that have this environment variable,
+which finds the children of a node even if they have their own session.
 
 Where possible, a process is tracked by a pidfd, so that an unrelated process with a reused PID is
 never killed.
@@ -28,6 +29,7 @@ class Cleanup:
         self.held: dict[int, int] = {}
         """The pidfd of each registered PID, or -1 if pidfds are unavailable."""
         self.directories: list[str] = []
+        self.variables: set[bytes] = set()
 
     def handle_line(self, line: str) -> None:
         """Handle one line of input from the parent process. A line registers a directory, or
@@ -35,6 +37,8 @@ class Cleanup:
         """
         if line.startswith("d") and len(self.directories) < REGISTERED_MAX:
             self.directories.append(line[1:])
+        elif line.startswith("e") and "=" in line and len(self.variables) < REGISTERED_MAX:
+            self.variables.add(os.fsencode(line[1:]))
         elif line[1:].isdigit():
             pid = int(line[1:])
             if line[0] == "+" and len(self.held) < REGISTERED_MAX:
@@ -50,6 +54,9 @@ class Cleanup:
         """
         for pid, fd in self.held.items():
             _kill(pid, fd)
+        for pid in _processes_with(self.variables):
+            self.held[pid] = _open_pidfd(pid)
+            _kill(pid, self.held[pid])
         deadline = time.monotonic() + GONE_WITHIN_S
         for pid, fd in self.held.items():
             while not _has_exited(pid, fd) and time.monotonic() < deadline:
@@ -59,6 +66,19 @@ class Cleanup:
 
             for directory in self.directories:
                 shutil.rmtree(directory, ignore_errors=True)
+
+
+def _processes_with(variables: set[bytes]) -> list[int]:
+    """Return the processes that have one of the variables. Without `/proc`, there are none."""
+    found: list[int] = []
+    for entry in os.listdir("/proc") if variables and os.path.isdir("/proc") else ():
+        try:
+            with open(f"/proc/{int(entry)}/environ", "rb") as file:
+                if variables.intersection(file.read().split(b"\0")):
+                    found.append(int(entry))
+        except (OSError, ValueError):
+            continue
+    return found
 
 
 def _open_pidfd(pid: int) -> int:

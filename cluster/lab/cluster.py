@@ -71,6 +71,7 @@ from cluster.lab.readiness import (
 )
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
+from cluster.values.faults import ONE_WAY, FaultOrder
 from cluster.values.members import Address, NodeId
 
 _lab_numbers: Final = count(1)
@@ -136,6 +137,8 @@ class LabOptions(Struct, frozen=True):
 
 class Lab:
     """A local cluster that starts node processes, injects faults and undoes them."""
+
+    restart_message = "{name} was restarted with {which} data directory."
 
     def __init__(
         self, options: LabOptions, facts: LabFactEmitter, server: ForkServer | None = None
@@ -297,6 +300,56 @@ class Lab:
 
     # --- actions ---------------------------------------------------------------------------------
 
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+        """Run a fault command from `cluster.values.faults`, and return a status message.
+
+        `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
+        `slow` takes a node and a delay in milliseconds.
+        """
+        node_actions: dict[str, _Action] = {
+            "kill": self.kill,
+            "start": self.restart,
+            "pause": self.resume if self.ends_fault(order, nodes) else self.pause,
+            "resume": self.resume,
+            "isolate": self.links.heal if self.ends_fault(order, nodes) else self.links.isolate,
+            "wipe": self.wipe,
+            "leave": self.leave,
+        }
+        match order, nodes:
+            case _, (name,) if order in node_actions:
+                return await node_actions[order](name)
+            case "cut", (a, b):
+                return await self.links.cut(a, b)
+            case "cut", (a, arrow, b) if arrow == ONE_WAY:
+                return await self.links.cut(a, b, one_way=True)
+            case "partition", side:
+                return await self.links.partition(side)
+            case "heal" | "reconnect", _:
+                return await self.links.heal(undoable=order == "heal")
+            case "add", _:
+                return await self.add()
+            case "undo", _:
+                return await self.undo()
+            case "lose", (percent,) if percent.isdecimal():
+                return await self.links.set_packet_loss(int(percent))
+            case "slow", (name, late_ms) if late_ms.isdecimal():
+                return await self.links.set_packet_delay(name, int(late_ms))
+            case _:
+                raise LabError(
+                    f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
+                    kind="unsupported-order",
+                )
+
+    def ends_fault(self, order: FaultOrder, nodes: tuple[NodeId, ...]) -> bool:
+        """Return whether a fault command would now end a fault instead of injecting one."""
+        match order, nodes:
+            case "pause", (name,):
+                return self.is_paused(name)
+            case "isolate", (name,):
+                return self.links.is_isolated(name)
+            case _:
+                return order in ("start", "resume", "heal", "reconnect", "undo")
+
     async def kill(self, name: NodeId) -> str:
         """Kill a node with SIGKILL, and return a status message."""
         message = await self._kill(name)
@@ -415,9 +468,7 @@ class Lab:
         if wiped:
             self._facts.emit(FaultHealed("wipe", name))
         await self.links.sync_faults()
-        return (
-            f"{name} was restarted with {'an empty' if wiped else 'its existing'} data directory."
-        )
+        return self.restart_message.format(name=name, which="an empty" if wiped else "its existing")
 
     async def _pause(self, name: NodeId) -> str:
         process = self.nodes.process(name)
@@ -468,8 +519,29 @@ class Lab:
 
     async def _start_node(self, node: LabNode, seeds: tuple[Address, ...]) -> None:
         self._check_not_stopped()
-        assert self._cleanup is not None
         _make_directory(node.data)
+        node.starting = True
+        self._facts.emit(ProcessObserved(node.name, "starting", 0, node.http_address))
+        try:
+            process = await self._launch(node, seeds)
+        except BaseException:
+            # The node was reported as starting, so report its exit even on cancellation.
+            self._facts.emit(ProcessObserved(node.name, "gone", 0, node.http_address))
+            raise
+        finally:
+            node.starting = False
+        node.process = process
+        node.gossip, node.http_address = process.ready.gossip, process.ready.window
+        node.forget_network_faults()
+        node.gone.clear()
+        self._emit_process_state(node.name, process)
+        watcher = asyncio.get_running_loop().create_task(self._watch_process_exit(node, process))
+        self._watchers.add(watcher)
+        watcher.add_done_callback(self._watchers.discard)
+
+    async def _launch(self, node: LabNode, seeds: tuple[Address, ...]) -> NodeProcess:
+        """Start a node's process, and wait until it is ready."""
+        assert self._cleanup is not None
         founders = len(self.architecture.founders) if self.options.reopen else 0
         start = NodeStart(
             name=node.name,
@@ -486,24 +558,7 @@ class Lab:
             log=self.options.log,
             rooms=self.options.rooms,
         )
-        node.starting = True
-        self._facts.emit(ProcessObserved(node.name, "starting", 0, node.http_address))
-        try:
-            process = await start_node(start, self._cleanup.register, self._fork_server)
-        except BaseException:
-            # The node was reported as starting, so report its exit even on cancellation.
-            self._facts.emit(ProcessObserved(node.name, "gone", 0, node.http_address))
-            raise
-        finally:
-            node.starting = False
-        node.process = process
-        node.gossip, node.http_address = process.ready.gossip, process.ready.window
-        node.forget_network_faults()
-        node.gone.clear()
-        self._emit_process_state(node.name, process)
-        watcher = asyncio.get_running_loop().create_task(self._watch_process_exit(node, process))
-        self._watchers.add(watcher)
-        watcher.add_done_callback(self._watchers.discard)
+        return await start_node(start, self._cleanup.register, self._fork_server)
 
     async def _watch_process_exit(self, node: LabNode, process: NodeProcess) -> None:
         node.exit_reason = await process.wait()

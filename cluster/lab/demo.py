@@ -38,7 +38,7 @@ from cluster.lab.processes import Ready
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
-from cluster.values.faults import ONE_WAY, FaultOrder
+from cluster.values.faults import FaultOrder
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Keep
 
@@ -139,46 +139,10 @@ class Demo:
     # --- actions, which return a status message or raise LabError -------------------------------
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
-        """Run a fault command from `cluster.values.faults`, and return a status message.
-
-        `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
-        `slow` takes a node and a delay in milliseconds.
-        """
-        node_actions = {
-            "kill": self.kill,
-            "start": self.restart,
-            "pause": self.pause,
-            "resume": self.resume,
-            "isolate": self.isolate,
-            "wipe": self.lab.wipe,
-            "leave": self.leave,
-        }
-        match order, nodes:
-            case _, (name,) if order in node_actions:
-                return await node_actions[order](name)
-            case "cut", (a, b):
-                return await self.cut(a, b)
-            case "cut", (a, arrow, b) if arrow == ONE_WAY:
-                return await self.lab.links.cut(a, b, one_way=True)
-            case "reconnect", _:
-                return self._schedule_lost_write_check(await self.lab.links.heal(undoable=False))
-            case "partition", side:
-                return await self.partition(side)
-            case "heal", _:
-                return await self.heal()
-            case "add", _:
-                return await self.add()
-            case "undo", _:
-                return await self.undo()
-            case "lose", (percent,) if percent.isdecimal():
-                return await self.lab.links.set_packet_loss(int(percent))
-            case "slow", (name, late_ms) if late_ms.isdecimal():
-                return await self.lab.links.set_packet_delay(name, int(late_ms))
-            case _:
-                raise LabError(
-                    f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
-                    kind="unsupported-order",
-                )
+        """Run a fault command as `Lab.inject` does. If it ends a fault, check for lost writes."""
+        ends_fault = self.lab.ends_fault(order, nodes)
+        message = await self.lab.inject(order, *nodes)
+        return self._schedule_lost_write_check(message) if ends_fault else message
 
     async def kill(self, name: NodeId) -> str:
         return await self.lab.kill(name)

@@ -82,6 +82,10 @@ class CleanupProcess:
         self._directories.append(path)
         self._send_line(b"d" + os.fsencode(path))
 
+    def register_variable(self, assignment: str) -> None:
+        """Register every process whose environment contains `NAME=VALUE`. This needs `/proc`."""
+        self._send_line(b"e" + os.fsencode(assignment))
+
     def register(self, pid: int) -> None:
         self._send_line(b"+%d" % pid)
 
@@ -369,8 +373,9 @@ class LabNode:
     None while the node is down.
     """
 
-    def __init__(self, name: NodeId, data: Path) -> None:
+    def __init__(self, name: NodeId, data: Path, number: int = 0) -> None:
         self.name = name
+        self.number = number
         self.data = data
         self.gossip = ANY_PORT
         self.http_address = ANY_PORT
@@ -402,8 +407,10 @@ class LabNode:
 
 
 class LabNodes:
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path, name_for: Callable[[int], str] = "n{}".format) -> None:
+        """`name_for` returns the name of the node with a given number."""
         self.root = root
+        self._name_for = name_for
         self._by_name: dict[NodeId, LabNode] = {}
         self._last_number = 0
 
@@ -416,8 +423,8 @@ class LabNodes:
                 f"A local cluster cannot have more than {NODES_MAX} nodes.", kind="too-many-nodes"
             )
         self._last_number = number or self._last_number + 1
-        name = NodeId(f"n{self._last_number}")
-        node = self._by_name[name] = LabNode(name, self.root / name)
+        name = NodeId(self._name_for(self._last_number))
+        node = self._by_name[name] = LabNode(name, self.root / name, self._last_number)
         return node
 
     def remove_node(self, node: LabNode) -> None:

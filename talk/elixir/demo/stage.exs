@@ -1,4 +1,5 @@
-# Runs three real nodes for the talk, and reads one command per line from standard input.
+# Controls three real nodes for the talk, and reads one command per line from standard input.
+# `talk.stage.beam.processes` starts the nodes, and runs this script on a hidden node.
 #
 # Initially, the nodes aren't connected, and twelve rooms run on n2. room-11 has twenty answers in a
 # map, and room-12 has twenty answers in an ETS table with an heir.
@@ -15,7 +16,8 @@
 # The script prints one event per line, which `talk.stage.beam.reader` parses:
 #
 #   up RELEASE ELIXIR TICK    the nodes are ready; TICK is net_ticktime in seconds
-#   pid NUMBER, gone NUMBER   an operating system process has started or exited
+#   launcher REQUEST          the launcher must inject a fault or replace the nodes, and then send
+#                             `launched ok` or `launched REASON`
 #   sees NODE NODE...         the first node is connected to the other nodes
 #   runs NODE ROOM...         the node runs these rooms
 #   back ROOM US              the room restarted US microseconds after its crash
@@ -34,7 +36,7 @@ defmodule Stage do
   def run do
     controller = self()
     spawn_link(fn -> read(controller) end)
-    nodes = start_nodes(apart())
+    nodes = attach(@names)
     begin(nodes)
     # The first crash loads the code for crash reports, so it isn't measured.
     crash(nodes, :n2, "room-1")
@@ -44,7 +46,7 @@ defmodule Stage do
 
     loop(%{
       nodes: nodes,
-      kernel: apart(),
+      kernel: "apart",
       up: @names,
       reported: %{},
       busy: nil,
@@ -53,25 +55,33 @@ defmodule Stage do
     })
   end
 
-  defp start_nodes(kernel) do
-    nodes = start(@names, kernel)
-    for pid <- [epmd_pid() | Enum.map(@names, &pid_of(nodes, &1))], do: say("pid #{pid}")
-    nodes
+  defp launch(request) do
+    Process.register(self(), :launching)
+    say("launcher #{request}")
+
+    receive do
+      {:launched, answer} ->
+        Process.unregister(:launching)
+        if answer != ["ok"], do: raise(Enum.join(answer, " "))
+    end
   end
 
   # Kernel settings are read at boot, so changing them requires new nodes.
-  defp configure(state, ["defaults"]), do: replace_nodes(state, [])
-  defp configure(%{kernel: []} = state, ["begin"]), do: replace_nodes(state, apart())
+  defp configure(state, ["defaults"]), do: replace_nodes(state, "defaults")
+  defp configure(%{kernel: "defaults"} = state, ["begin"]), do: replace_nodes(state, "apart")
   defp configure(state, _command), do: state
 
   defp replace_nodes(state, kernel) do
-    for name <- state.up, do: say("gone #{pid_of(state.nodes, name)}")
-    stop(state.nodes)
-    %{state | nodes: start_nodes(kernel), kernel: kernel, up: @names}
+    launch("replace #{kernel}")
+    %{state | nodes: attach(@names), kernel: kernel, up: @names}
   end
 
   defp read(controller) do
     case IO.gets("") do
+      "launched " <> answer ->
+        send(:launching, {:launched, String.split(answer)})
+        read(controller)
+
       line when is_binary(line) ->
         send(controller, {:command, String.split(line)})
         read(controller)
@@ -82,7 +92,7 @@ defmodule Stage do
   end
 
   # Polling continues during a command, except while all rooms restart or a crash is timed, because
-  # polling would distort the measurement.
+  # polling would distort the measurement. A paused node can't be polled until it has resumed.
   defp loop(state) do
     state = if state.polling_paused, do: state, else: poll(state)
 
@@ -92,13 +102,13 @@ defmodule Stage do
         loop(%{state | busy: nil, polling_paused: false})
 
       {:command, ["quit"]} ->
-        stop(state.nodes)
+        :ok
 
       {:command, words} when state.busy == nil ->
         state = configure(state, words)
         up = up(state.up, words)
         busy = start_command(state.nodes, up, words)
-        polling_paused = hd(words) in ["begin", "rooms", "crash"]
+        polling_paused = hd(words) in ["begin", "rooms", "crash", "resume"]
         loop(%{state | up: up, busy: busy, polling_paused: polling_paused, command_at: now()})
     after
       if(ms(state.command_at) < @fast_period_ms, do: @fast_poll_ms, else: @slow_poll_ms) ->
@@ -150,13 +160,9 @@ defmodule Stage do
     end
   end
 
-  defp execute(_, all, ["kill", name]) do
-    signal(all, String.to_atom(name), "KILL")
-    say("gone #{pid_of(all, String.to_atom(name))}")
-  end
+  defp execute(_, _, [fault, name]) when fault in ["kill", "pause", "resume"],
+    do: launch("#{fault} #{name}")
 
-  defp execute(_, all, ["pause", name]), do: signal(all, String.to_atom(name), "STOP")
-  defp execute(_, all, ["resume", name]), do: signal(all, String.to_atom(name), "CONT")
   defp execute(up, _, ["begin"]), do: begin(up)
   defp execute(up, _, [link]) when link in ["link", "heal"], do: join(up)
   defp execute(_, _, ["defaults"]), do: :ok

@@ -1,81 +1,95 @@
-"""Starts and stops the real BEAM nodes, and exchanges lines of text with their controller."""
+"""Runs the talk's three BEAM nodes, and exchanges lines of text with their controller."""
 
 from __future__ import annotations
 
 import asyncio
-import os
-import shutil
-import signal
-from asyncio.subprocess import DEVNULL, PIPE, Process
+from asyncio.subprocess import Process
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from tempfile import mkdtemp
 from typing import Final
 
-from cluster.lab.processes import CleanupProcess
-from cluster.runtime.process import send_signal
+from msgspec.structs import replace
+
+from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.cluster import is_elixir_installed as is_elixir_installed
+from cluster.lab.beam.options import LOOPBACK, BeamOptions
+from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
 
 PROJECT: Final = Path(__file__).resolve().parents[2] / "elixir"
 LINE_MAX: Final = 65_536
 ENDED: Final = "ended"
 """Synthetic output line that signals the exit of the controller process."""
+KERNEL_FLAGS: Final = {
+    "apart": "-kernel prevent_overlapping_partitions false dist_auto_connect never",
+    "defaults": "",
+}
+"""The flags for each set of kernel settings that the controller can request."""
 
 
-def is_elixir_installed() -> bool:
-    """Return whether Elixir and Erlang are installed."""
-    return all(shutil.which(program) is not None for program in ("mix", "erl", "epmd"))
+def quiz_environment(nodes: int) -> dict[str, str]:
+    """Return the environment for the talk's project on a cluster of the nodes n1, n2, ..."""
+    members = ",".join(f"'n{number}@{LOOPBACK}'" for number in range(1, nodes + 1))
+    schedulers = "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none"
+    return {
+        "MIX_ENV": "dev",
+        "ERL_FLAGS": f'{schedulers} -kernel logger_level emergency -quiz members "[{members}]"',
+    }
 
 
 class BeamNodes:
-    """Manages the subprocess that controls three Erlang (BEAM) nodes.
-
-    The nodes exit when that subprocess or the current process exits.
+    """The nodes and their controller, `demo/stage.exs`, which describes the lines that it accepts
+    and prints. All of them exit when the current process exits.
     """
 
     def __init__(self, on_output: Callable[[str], None]) -> None:
         self._on_line = on_output
+        options = BeamOptions(
+            PROJECT,
+            connect=False,
+            tick_s=None,
+            erl_flags=KERNEL_FLAGS["apart"],
+            environment=quiz_environment(3),
+        )
+        self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._process: Process | None = None
-        self._cleanup: CleanupProcess | None = None
-        self._pids: list[int] = []
-        self._reader_task: asyncio.Task[None] | None = None
+        self._task: asyncio.Task[None] | None = None
 
     async def start(self) -> None:
-        self._cleanup = cleanup = CleanupProcess()
-        home = Path(mkdtemp(prefix="beam-"))
-        cleanup.register_directory(home)
-        self._process = await asyncio.create_subprocess_exec(
-            *("mix", "run", "--no-start", "demo/stage.exs"),
-            cwd=PROJECT,
-            env={
-                **os.environ,
-                "HOME": str(home),
-                "MIX_BUILD_PATH": str(home / "build"),
-                "ERL_CRASH_DUMP": "/dev/null",
-            },
-            stdin=PIPE,
-            stdout=PIPE,
-            stderr=DEVNULL,
-            limit=LINE_MAX,
-            start_new_session=True,  # Only the stage handles Ctrl-C.
-        )
-        cleanup.register(self._process.pid)
-        self._reader_task = asyncio.create_task(self._read(self._process))
+        """Start the nodes in the background. The controller prints `up` when they are ready."""
+        self._task = asyncio.create_task(self._run())
 
-    async def _read(self, process: Process) -> None:
-        assert process.stdout is not None
-        assert self._cleanup is not None
-        async for raw in process.stdout:
-            line = raw.decode(errors="replace").strip()
-            keyword, _, rest = line.partition(" ")
-            if keyword == "pid":
-                self._pids.append(int(rest))
-                self._cleanup.register(int(rest))
-            elif keyword == "gone":  # The system can now reuse this process ID.
-                self._pids.remove(int(rest))
-                self._cleanup.unregister(int(rest))
-            elif line:
-                self._on_line(line)
+    async def _run(self) -> None:
+        try:
+            await self._lab.start()
+            self._process = await self._lab.start_client("demo/stage.exs")
+            assert self._process.stdout is not None
+            async for raw in self._process.stdout:
+                match raw.decode(errors="replace").split():
+                    case ["launcher", order, *arguments]:
+                        self.send_command(["launched", await self._serve(order, arguments)])
+                    case words if words:
+                        self._on_line(" ".join(words))
+                    case _:
+                        pass
+        except (LabError, OSError):
+            pass  # The caller falls back to the recording.
         self._on_line(ENDED)
+
+    async def _serve(self, order: str, arguments: list[str]) -> str:
+        """Inject a fault or replace all nodes for the controller. Return `ok` or the error."""
+        lab = self._lab
+        try:
+            if order == "replace":
+                lab.beam = replace(lab.beam, erl_flags=KERNEL_FLAGS[arguments[0]])
+                await asyncio.gather(*map(lab.kill, filter(lab.is_running, lab.nodes.names())))
+                await asyncio.gather(*map(lab.restart, lab.nodes.names()))
+            else:
+                await lab.inject(ORDERS[order], *map(NodeId, arguments))
+        except LabError as error:
+            return str(error)
+        return "ok"
 
     def send_command(self, command: Iterable[str]) -> None:
         assert self._process is not None
@@ -83,26 +97,8 @@ class BeamNodes:
         self._process.stdin.write((" ".join(command) + "\n").encode())
 
     async def end(self) -> None:
-        """Kill the controller and its nodes by process ID, and remove their temporary files."""
-        process, self._process = self._process, None
-        cleanup, self._cleanup = self._cleanup, None
-        if process is not None:
-            if process.returncode is None:
-                self._kill_nodes()
-                send_signal(process, signal.SIGKILL)
-            await process.wait()
-        if self._reader_task is not None:
-            self._reader_task.cancel()
-            await asyncio.gather(self._reader_task, return_exceptions=True)
-        if cleanup is not None:
-            await asyncio.to_thread(cleanup.close)  # This removes any leftover processes and files.
-
-    def _kill_nodes(self) -> None:
-        """Kill the nodes. The controller must still be running, which guarantees that their process
-        IDs haven't been reused.
-        """
-        for pid in self._pids:
-            try:
-                os.kill(pid, signal.SIGKILL)
-            except ProcessLookupError:
-                continue
+        """Kill the controller and the nodes, and remove their temporary files."""
+        if self._task is not None:
+            self._task.cancel()
+            await asyncio.gather(self._task, return_exceptions=True)
+        await self._lab.stop()

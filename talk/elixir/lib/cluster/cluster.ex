@@ -139,6 +139,12 @@ defmodule Cluster do
 
   # --- one node ---------------------------------------------
 
+  @doc "Connects nodes that another program has started, and calls them through distribution."
+  def attach(names) do
+    nodes = for name <- names, node = :"#{name}@#{@host}", into: %{}, do: {name, {node, node, nil}}
+    tap(nodes, &join/1)
+  end
+
   def node_of(nodes, name), do: elem(nodes[name], 1)
   def pid_of(nodes, name), do: elem(nodes[name], 2)
 
@@ -269,6 +275,9 @@ defmodule Cluster do
   end
 
   # --- node startup -----------------------------------------
+
+  defp call(node, m, f, a) when is_atom(node),
+    do: :erpc.call(node, m, f, a, 120_000)
 
   defp call(peer, m, f, a),
     do: :peer.call(peer, m, f, a, 120_000)

@@ -1,6 +1,6 @@
 """Tests of commands and cleanup on three real BEAM nodes.
 
-The tests need `mix`, `erl` and `epmd` (Debian: elixir), and are skipped without them.
+The tests need `elixir`, `mix` and `erl` (Debian: elixir), and are skipped without them.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ pytestmark = [
     pytest.mark.slow,
     pytest.mark.skipif(
         not is_elixir_installed(),
-        reason="NO ELIXIR HERE: real BEAM nodes are not tested (mix, erl, epmd)",
+        reason="NO ELIXIR HERE: real BEAM nodes are not tested (elixir, mix, erl)",
     ),
 ]
 
@@ -45,8 +45,8 @@ async def test_beam_nodes_execute_commands() -> None:
         await cluster.perform(("crash", "room-11"))
         cluster.take_new_facts()
         assert re.findall(r"\S*\d", cluster.last) == ["room-11", "0", "20"]
-        for words in (("partition", "n1"), ("heal",), ("kill", "n3")):
-            await cluster.perform(words)
+        for command in ("defaults", "break n2", "begin", "partition n1", "heal", "kill n3"):
+            await cluster.perform(tuple(command.split()))
         await cluster.wait_for_failure_detection()
         kill = cluster.result.kill
         assert kill is not None
@@ -65,7 +65,8 @@ from talk.stage.beam import BeamCluster
 async def main():
     cluster = BeamCluster()
     await cluster.perform(("pause", "n2"))
-    print(cluster._nodes._process.pid, *cluster._nodes._pids, flush=True)
+    pids = [node.process.pid for node in cluster._nodes._lab.nodes.all()]
+    print(cluster._nodes._process.pid, *pids, flush=True)
     await asyncio.sleep(600)
 
 asyncio.run(main())
@@ -86,7 +87,7 @@ def test_killed_stage_leaves_no_beam_process_even_if_paused(
     assert player.stdout is not None
     pids = [int(word) for word in player.stdout.readline().split()]
     try:
-        assert len(pids) == 5, "the controller, epmd and three nodes"
+        assert len(pids) == 4, "the controller and three nodes"
         assert all(map(alive, pids))
         assert list(tmp_path.iterdir()), "the build output exists"
     finally:

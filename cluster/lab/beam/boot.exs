@@ -1,0 +1,41 @@
+# Runs on each node before Mix does. It starts distribution here, and not with --name, because a
+# cookie on the command line would be visible to other users.
+directory = System.fetch_env!("MASTERLESS_DIRECTORY")
+name = System.fetch_env!("MASTERLESS_NAME")
+[_, host] = String.split(name, "@")
+domain = if String.contains?(host, "."), do: :longnames, else: :shortnames
+cookie = directory |> Path.join(".erlang.cookie") |> File.read!() |> String.to_atom()
+{:ok, _} = :net_kernel.start(String.to_atom(name), %{name_domain: domain})
+Node.set_cookie(cookie)
+
+# The launcher holds standard input open, so the node exits even if the launcher is killed.
+if System.get_env("MASTERLESS_NODE") do
+  spawn(fn ->
+    IO.read(:stdio, :line)
+    System.halt(1)
+  end)
+end
+
+# Like libcluster, connect before the application's processes start, and then keep reconnecting.
+peers = Path.join(directory, "peers")
+
+if System.get_env("MASTERLESS_NODE") && File.exists?(peers) do
+  connect = fn ->
+    listed = peers |> File.read!() |> String.split() |> Enum.map(&String.to_atom/1)
+    for peer <- listed -- [node() | Node.list()], do: Task.async(Node, :connect, [peer])
+  end
+
+  first =
+    Task.async(fn ->
+      Task.await_many(connect.(), :infinity)
+      :global.sync()
+    end)
+
+  Task.yield(first, 3_000) || Task.shutdown(first, :brutal_kill)
+
+  spawn(fn ->
+    for _ <- Stream.interval(1_000), reduce: nil do
+      _ -> Task.await_many(connect.(), :infinity)
+    end
+  end)
+end

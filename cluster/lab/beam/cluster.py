@@ -1,0 +1,261 @@
+"""A local cluster whose nodes run a Mix project. `Lab` supplies the faults and their undo steps.
+
+The project is compiled once, into a temporary directory, and each node then runs `mix run` in the
+project's directory. `boot.exs` runs first and starts distribution. The temporary directory also has
+the cookie, the list of peers, and each node's log, Mnesia data and script for a remote shell.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import shlex
+import shutil
+import socket
+from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import IO, Final
+
+from cluster.lab.beam.logs import limit_until_exit, read_tail
+from cluster.lab.beam.network import BeamNetwork
+from cluster.lab.beam.options import LOOPBACK, BeamOptions
+from cluster.lab.cluster import Lab, LabOptions
+from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
+from cluster.runtime.process import Ready, kill_child
+from cluster.values.faults import FaultOrder
+from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
+
+START_TIMEOUT_S: Final = 120.0
+PORTS: Final = range(20_000, 32_768)
+"""The values for `PORT`. They are below the ephemeral ports, so a stopped node's port stays free."""
+RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
+_BOOT: Final = Path(__file__).with_name("boot.exs")
+_RUN: Final = ("-r", str(_BOOT), "-S", "mix", "run", "--no-compile", "--no-deps-check")
+_REPORT_READY: Final = (
+    'File.write!(System.fetch_env!("MASTERLESS_READY"), '
+    '[Path.expand("../../bin:", :code.lib_dir(:elixir)), System.fetch_env!("PATH"), 0])'
+)
+"""Elixir code that runs once the applications have started. It writes a search path that finds
+`iex` without a version manager, followed by a zero byte.
+"""
+
+
+class StartError(LabError):
+    """The project didn't compile, or a node didn't start."""
+
+    def __init__(self, message: str, output: str = "", *, kind: str) -> None:
+        super().__init__(message, kind=kind)
+        self.output = output
+        """The text that Mix printed, unless it has been passed on already."""
+
+
+def is_elixir_installed() -> bool:
+    """Return whether Elixir and Erlang are installed."""
+    return all(shutil.which(program) is not None for program in ("elixir", "mix", "erl"))
+
+
+class BeamLab(Lab):
+    """The nodes of one Mix project. Their names are their full Erlang names."""
+
+    restart_message = "{name} was restarted."
+
+    def __init__(self, options: BeamOptions, facts: LabFactEmitter) -> None:
+        """Prepare the cluster without starting anything. Raise `LabError` for invalid options."""
+        super().__init__(LabOptions(nodes=options.nodes), facts)
+        options.check_names()
+        self.beam = options
+        self.nodes = LabNodes(self.root, options.node_name)
+        self.links = self.network = BeamNetwork(self.nodes, facts, self._undo_stack)
+        self.cookie_file = self.root / ".erlang.cookie"
+        self.ports: dict[NodeId, int] = {}
+        """The value of `PORT` for each node."""
+        self.observer_port = 0
+        """The port of the port mapper through which every node is reachable despite any cut."""
+        self._helpers: list[Process] = []
+
+    async def compile(self, on_output: Callable[[bytes], object] = len) -> None:
+        """Compile the project, and pass Mix's output to `on_output`. Raise `LabError` on failure."""
+        project = self.beam.project
+        if not (project / "mix.exs").is_file():
+            message = f"{project} has no mix.exs. Specify the directory of a Mix project."
+            raise LabError(message, kind="no-project")
+        if not is_elixir_installed():
+            raise LabError(
+                "Elixir is not installed: elixir, mix and erl must be on the PATH. See "
+                "https://elixir-lang.org/install.html.",
+                kind="no-elixir",
+            )
+        self._cleanup = CleanupProcess()
+        self._cleanup.register_directory(self.root)
+        self._cleanup.register_variable(f"{RUN_VARIABLE}={self.root}")
+        self.root.mkdir(mode=0o700)
+        self.cookie_file.touch(0o600)
+        self.cookie_file.write_text(secrets.token_hex(16))
+        hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
+        (self.root / "inetrc").write_text(hosts)
+        self.observer_port = await self.network.port_mapper(None)
+        process = await self._spawn(["mix", "compile"], {}, DEVNULL, PIPE)
+        self._helpers.append(process)
+        assert process.stdout is not None
+        while output := await process.stdout.read(4_096):
+            on_output(output)
+        if await process.wait():
+            raise StartError("The project did not compile.", kind="not-compiled")
+
+    async def start(self) -> tuple[Ready, ...]:
+        """Start all nodes, after compiling the project if necessary, and wait for its applications.
+
+        On failure, stop the cluster and raise `LabError`.
+        """
+        try:
+            if self._cleanup is None:
+                await self.compile()
+            nodes = [self.nodes.create_node() for _ in range(self.beam.nodes)]
+            await self._run_all(self._start_node(node, ()) for node in nodes)
+        except BaseException:
+            await self.stop()
+            raise
+        return tuple(node.process.ready for node in nodes if node.process is not None)
+
+    async def start_client(self, script: str) -> Process:
+        """Run a script of the project on a hidden node that faults don't affect. Its standard input
+        and output are pipes.
+        """
+        name = NodeId(f"client{len(self._helpers)}@{self.beam.host}")
+        command = [
+            "elixir",
+            "--erl",
+            f"-nocookie {self._erl_flags()} -hidden",
+            *_RUN,
+            "--no-start",
+            script,
+        ]
+        variables = self._node_variables(name, self.observer_port)
+        self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, DEVNULL))
+        return self._helpers[-1]
+
+    async def stop(self) -> None:
+        await asyncio.gather(*map(kill_child, self._helpers))
+        await super().stop()
+        await self.network.close()
+
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+        """Run a fault command, in which `nK` also stands for the node with the number K."""
+        if order in ("lose", "wipe", "drain"):
+            message = f"BEAM nodes do not support `{order}`. Use kill, pause, cut, split or slow."
+            raise LabError(message, kind="unsupported-order")
+        numbered = {f"n{node.number}": node.name for node in self.nodes.all()}
+        return await super().inject(order, *(numbered.get(name, name) for name in nodes))
+
+    def log_of(self, name: NodeId) -> Path:
+        return self.root / name / "log"
+
+    def shell_of(self, name: NodeId) -> Path:
+        """Return the path of a script that opens a remote `iex` shell on a node."""
+        return self.root / f"iex-{name.partition('@')[0]}"
+
+    def _save_members(self) -> None:
+        if self.beam.connect:
+            (self.root / "peers.new").write_text("\n".join(self.nodes.names()))
+            (self.root / "peers.new").replace(self.root / "peers")
+
+    async def _launch(self, node: LabNode, seeds: tuple[Address, ...]) -> NodeProcess:
+        del seeds
+        self._save_members()
+        ready, log = node.data / "ready", self.log_of(node.name)
+        ready.write_bytes(b"")
+        if node.name not in self.ports:
+            self.ports[node.name] = self._choose_port(node.number)
+        variables = self._node_variables(node.name, await self.network.port_mapper(node.name)) | {
+            "PORT": str(self.ports[node.name]),
+            "MASTERLESS_NODE": str(node.number),
+            "MASTERLESS_READY": str(ready),
+            # Mnesia would otherwise write to the project's directory.
+            "ERL_AFLAGS": f"-mnesia dir '\"{node.data}/mnesia\"' {os.getenv('ERL_AFLAGS', '')}",
+        }
+        flags = f"-nocookie {self._erl_flags()} {self.beam.erl_flags}"
+        command = ["elixir", "--erl", flags, *_RUN, "--no-halt", "-e", _REPORT_READY]
+        with log.open("ab") as output:
+            offset = output.tell()
+            process = await self._spawn(command, variables, PIPE, output)
+        deadline = asyncio.get_running_loop().time() + START_TIMEOUT_S
+        try:
+            while not ready.read_bytes().endswith(b"\0"):
+                is_late = asyncio.get_running_loop().time() > deadline
+                if is_late or process.returncode is not None:
+                    message = f"{node.name} did not start" + f" in {START_TIMEOUT_S:g} s" * is_late
+                    printed = "\n".join(read_tail(log, offset))
+                    raise StartError(f"{message}. See its log.", printed, kind="not-started")
+                await asyncio.sleep(0.05)
+        except BaseException:
+            await kill_child(process)
+            raise
+        self._write_shell_script(node.name, os.fsdecode(ready.read_bytes()[:-1]))
+        started = Ready(node.name, process.pid, UNKNOWN_ADDRESS, UNKNOWN_ADDRESS, str(node.data))
+        return NodeProcess(process, started, asyncio.create_task(limit_until_exit(log, process)))
+
+    def _choose_port(self, number: int) -> int:
+        """Return a free port, or count up from the user's own `PORT`."""
+        if (first := os.getenv("PORT", "")).isdecimal():
+            return int(first) + number - 1
+        for port in secrets.SystemRandom().sample(PORTS, 100):
+            with suppress(OSError), socket.create_server((LOOPBACK, port)):
+                if port not in self.ports.values():
+                    return port
+        raise LabError("No free port was found. Set PORT to the first one.", kind="no-port")
+
+    def _erl_flags(self) -> str:
+        tick = f"-kernel net_ticktime {self.beam.tick_s}" if self.beam.tick_s else ""
+        return "-kernel inet_dist_use_interface {127,0,0,1} " + tick
+
+    def _node_variables(self, name: NodeId, port_mapper: int) -> dict[str, str]:
+        variables = {"MASTERLESS_NAME": name, "MASTERLESS_NODES": ",".join(self.nodes.names())}
+        return variables | self._network_variables(port_mapper)
+
+    def _network_variables(self, port_mapper: int) -> dict[str, str]:
+        hosts = {"ERL_INETRC": str(self.root / "inetrc")} if self.beam.host != LOOPBACK else {}
+        return hosts | {"ERL_EPMD_PORT": str(port_mapper)}
+
+    def _write_shell_script(self, name: NodeId, search_path: str) -> None:
+        """Write the script for `shell_of`. `iex` reads the cookie from its home directory."""
+        variables = self._network_variables(self.observer_port)
+        variables |= {"HOME": str(self.root), "PATH": search_path, RUN_VARIABLE: str(self.root)}
+        flags = f"{self._erl_flags()} -hidden -start_epmd false"
+        command = ["env", *map("=".join, variables.items()), "iex", "--erl", flags]
+        command += ["--remsh", name, "--name" if "." in self.beam.host else "--sname"]
+        script = self.shell_of(name)
+        script.write_text(f"#!/bin/sh\nexec {shlex.join(command)} remsh$$@{self.beam.host}\n")
+        script.chmod(0o700)
+
+    async def _spawn(
+        self,
+        command: list[str],
+        variables: dict[str, str],
+        stdin: int,
+        stdout: int | IO[bytes],
+        stderr: int = STDOUT,
+    ) -> Process:
+        """Start a process in the project's directory that doesn't outlive the cluster."""
+        assert self._cleanup is not None
+        self._check_not_stopped()
+        defaults = {
+            "MIX_BUILD_ROOT": str(self.root / "build"),
+            "MIX_OS_CONCURRENCY_LOCK": "0",  # The lock would leave files behind.
+            "ERL_CRASH_DUMP": os.devnull,
+        }
+        own = {**self.beam.environment, **variables, RUN_VARIABLE: str(self.root)}
+        process = await asyncio.create_subprocess_exec(
+            *command,
+            cwd=self.beam.project,
+            env={**defaults, **os.environ, **own},
+            stdin=stdin,
+            stdout=stdout,
+            stderr=stderr,
+            start_new_session=True,  # Only the launcher handles Ctrl-C.
+        )
+        self._cleanup.register(process.pid)
+        return process

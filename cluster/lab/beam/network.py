@@ -1,0 +1,189 @@
+"""The network between BEAM nodes, which can be cut or delayed without privileges.
+
+A node finds its peers through the port mapper (epmd) at `ERL_EPMD_PORT`. Each node gets a port
+mapper of its own, which answers a lookup with the port of a proxy for that pair of nodes. While a
+link is cut, the proxy forwards nothing, not even the end of a connection. TCP behaves in the same
+way when its packets are dropped: a node notices only the silence, and the data arrives late if the
+link returns in time. Observers use a further port mapper, which reveals the nodes' real ports.
+
+The protocol is described at https://www.erlang.org/doc/apps/erts/erl_dist_protocol.html.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio import StreamReader, StreamWriter
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
+from functools import partial
+from itertools import count
+from typing import Final, NamedTuple
+
+from cluster.lab.beam.options import LOOPBACK
+from cluster.lab.lab_facts import LabFactEmitter
+from cluster.lab.links import LabLinks
+from cluster.lab.processes import LabNodes
+from cluster.lab.undo import UndoStack
+from cluster.values.members import NodeId
+
+REGISTER, LOOK_UP, LIST_NAMES = b"x", b"z", b"n"
+REGISTERED, FOUND, NOT_FOUND = b"v\0", b"w\0", b"w\1"
+CHUNK_BYTES: Final = 65_536
+CHUNKS_MAX: Final = 256
+"""Maximum number of delayed chunks in one direction of a connection."""
+
+_Handler = Callable[[StreamReader, StreamWriter], Awaitable[None]]
+
+
+class _Registration(NamedTuple):
+    node: NodeId
+    port: int
+    details: bytes
+    """The node's type, protocol versions and name, which a lookup returns unchanged."""
+
+
+class BeamNetwork(LabLinks):
+    """The port mappers and the proxies, which apply the faults that `LabLinks` keeps."""
+
+    def __init__(self, nodes: LabNodes, facts: LabFactEmitter, undo_stack: UndoStack) -> None:
+        super().__init__(nodes, facts, undo_stack)
+        self._registered: dict[bytes, _Registration] = {}
+        self._creations = count(4)  # Lower numbers belong to an older protocol.
+        self._ports: dict[object, int] = {}
+        self._servers: list[asyncio.Server] = []
+        self._connections: set[asyncio.Task[None]] = set()
+        self._faults_changed = asyncio.Condition()
+
+    async def port_mapper(self, node: NodeId | None) -> int:
+        """Return the port of a node's port mapper. With None, return the one for observers."""
+        return await self._listen(node, partial(self._serve_port_mapper, node))
+
+    async def close(self) -> None:
+        for server in self._servers:
+            server.close()
+        for task in self._connections:
+            task.cancel()
+        await asyncio.gather(*self._connections, return_exceptions=True)
+
+    async def sync_faults(self, *, require_all: bool = False) -> None:
+        """Release the traffic of the links that are no longer cut."""
+        del require_all
+        async with self._faults_changed:
+            self._faults_changed.notify_all()
+
+    async def _heal_faults_of_other_clients(self) -> bool:
+        return False
+
+    async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
+        def is_open() -> bool:
+            one_way = self._cuts.one_way_targets_of(sender)
+            return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
+
+        if not is_open():
+            async with self._faults_changed:
+                await self._faults_changed.wait_for(is_open)
+
+    async def _listen(self, key: object, handle: _Handler) -> int:
+        async def serve(reader: StreamReader, writer: StreamWriter) -> None:
+            with closing(writer), suppress(OSError, asyncio.IncompleteReadError):
+                await handle(reader, writer)
+
+        def accept(reader: StreamReader, writer: StreamWriter) -> None:
+            task = asyncio.create_task(serve(reader, writer))
+            self._connections.add(task)
+            task.add_done_callback(self._connections.discard)
+
+        if key not in self._ports:
+            server = await asyncio.start_server(accept, LOOPBACK, 0)
+            self._servers.append(server)
+            self._ports[key] = server.sockets[0].getsockname()[1]
+        return self._ports[key]
+
+    async def _serve_port_mapper(
+        self, node: NodeId | None, reader: StreamReader, writer: StreamWriter
+    ) -> None:
+        request = await reader.readexactly(int.from_bytes(await reader.readexactly(2)))
+        kind, body = request[:1], request[1:]
+        if kind == REGISTER:
+            writer.write(REGISTERED + next(self._creations).to_bytes(4))
+            name = body[10 : 10 + int.from_bytes(body[8:10])]
+            if node is None or not node.encode().startswith(name + b"@"):
+                await reader.read(1)  # An observer or a child process isn't listed.
+                return
+            entry = self._registered[name] = _Registration(node, int.from_bytes(body[:2]), body[2:])
+            try:
+                await reader.read(1)  # A registration lasts as long as its connection.
+            finally:
+                if self._registered.get(name) is entry:
+                    del self._registered[name]
+        elif kind == LOOK_UP:
+            writer.write(await self._look_up(node, body, reader))
+        elif kind == LIST_NAMES:
+            lines = (b"name %s at port %d\n" % (n, r.port) for n, r in self._registered.items())
+            writer.write(self._ports[node].to_bytes(4) + b"".join(lines))
+
+    async def _look_up(self, node: NodeId | None, name: bytes, reader: StreamReader) -> bytes:
+        """Return the response to a lookup. Across a cut, wait for a heal or for the node to give up."""
+        entry = self._registered.get(name)
+        if entry is None or node is None:
+            return FOUND + entry.port.to_bytes(2) + entry.details if entry else NOT_FOUND
+        links = asyncio.gather(
+            self._wait_for_link(node, entry.node), self._wait_for_link(entry.node, node)
+        )
+        await _first_of(links, reader.read(1))
+        port = await self._listen((node, name), partial(self._serve_proxy, node, name))
+        return FOUND + port.to_bytes(2) + entry.details
+
+    async def _serve_proxy(
+        self, node: NodeId, name: bytes, reader: StreamReader, writer: StreamWriter
+    ) -> None:
+        if (peer := self._registered.get(name)) is not None:
+            peer_reader, peer_writer = await asyncio.open_connection(LOOPBACK, peer.port)
+            with closing(peer_writer):
+                await _first_of(
+                    self._forward(node, peer.node, reader, peer_writer),
+                    self._forward(peer.node, node, peer_reader, writer),
+                )
+
+    async def _forward(
+        self, sender: NodeId, receiver: NodeId, reader: StreamReader, writer: StreamWriter
+    ) -> None:
+        """Forward one direction of a connection, and return when its end has been delivered."""
+        now = asyncio.get_running_loop().time
+        chunks: asyncio.Queue[tuple[float, bytes]] = asyncio.Queue(CHUNKS_MAX)
+
+        async def receive() -> None:
+            data = b"more"
+            while data:
+                try:
+                    data = await reader.read(CHUNK_BYTES)
+                except OSError:
+                    data = b""
+                await self._wait_for_link(sender, receiver)
+                await chunks.put((now() + self._delays_ms.get(sender, 0) / 1_000, data))
+
+        receiving = asyncio.create_task(receive())
+        try:
+            while True:
+                due, data = await chunks.get()
+                if due > now():
+                    await asyncio.sleep(due - now())
+                if not data:
+                    return
+                if not writer.is_closing():
+                    writer.write(data)
+                    with suppress(OSError):  # The other direction reports the end.
+                        await writer.drain()
+        finally:
+            receiving.cancel()
+
+
+async def _first_of(*awaitables: Awaitable[object]) -> None:
+    """Wait until one of the awaitables has finished, and cancel the others."""
+    futures = [asyncio.ensure_future(each) for each in awaitables]
+    try:
+        await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for future in futures:
+            future.cancel()
+        await asyncio.gather(*futures, return_exceptions=True)

@@ -1,0 +1,60 @@
+"""The settings of a local BEAM cluster, and the rules for its node names."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.lab.lab_facts import LabError
+from cluster.values.members import NodeId
+
+LOOPBACK: Final = "127.0.0.1"
+SHORT_TICK_S: Final = 4
+OTP_TICK_S: Final = 60
+"""OTP's default for `net_ticktime`."""
+_NAME: Final = re.compile(
+    r"[A-Za-z0-9_-]{1,40}@(127\.0\.0\.1|[A-Za-z0-9.-]*[A-Za-z][A-Za-z0-9.-]*)"
+)
+
+
+class BeamOptions(Struct, frozen=True):
+    project: Path
+    """The directory that contains `mix.exs`."""
+    nodes: int = 3
+    names: tuple[str, ...] = ()
+    """The names of the first nodes, as `NAME` or `NAME@HOST`. Other nodes are named n1, n2, ..."""
+    connect: bool = True
+    """Whether the nodes connect and reconnect without the application's help."""
+    tick_s: int | None = SHORT_TICK_S
+    """The value of `net_ticktime`, or None to leave it unset."""
+    erl_flags: str = ""
+    """Additional flags for the nodes' runtime systems."""
+    environment: dict[str, str] = {}
+    """Additional environment variables for the compiler and the nodes."""
+
+    @property
+    def host(self) -> str:
+        """The host in all node names. It resolves to the loopback address on the nodes."""
+        return next((name.partition("@")[2] for name in self.names if "@" in name), LOOPBACK)
+
+    def node_name(self, number: int) -> NodeId:
+        """Return the full name of a node, given its number from 1."""
+        name = self.names[number - 1] if number <= len(self.names) else f"n{number}"
+        return NodeId(name if "@" in name else f"{name}@{self.host}")
+
+    def check_names(self) -> None:
+        """Raise `LabError` unless nodes with these names can run on one machine."""
+        names = [self.node_name(number + 1) for number in range(max(self.nodes, len(self.names)))]
+        for name in names:
+            if not _NAME.fullmatch(name):
+                problem = f"Invalid node name {name!r}. Use NAME, NAME@{LOOPBACK} or NAME@HOSTNAME."
+            elif not name.endswith(f"@{self.host}"):
+                problem = f"All nodes run on one host, so {name} must end in @{self.host}."
+            elif names.count(name) > 1:
+                problem = f"Two nodes are named {name}. Give each node its own name."
+            else:
+                continue
+            raise LabError(problem, kind="bad-name")
