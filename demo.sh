@@ -3,7 +3,7 @@
 #
 #   ./demo.sh                 run the live demo (same as ./demo.sh demo)
 #   ./demo.sh learn           take the tutorial
-#   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status 127.0.0.1:7400
+#   ./demo.sh ARGS...         run a masterless command, such as ./demo.sh status 127.0.0.1:7500
 #   ./demo.sh test [--slow] [PYTEST ARGS...]
 #
 # The script works from any directory and through symbolic links. It requires Python 3.11 or newer,
@@ -140,11 +140,11 @@ install_error="installing the packages failed (see above). Check the network con
 # select_requirements SECTIONS: writes the required part of the lock file to $wanted.
 select_requirements() {
     wanted=$venv/wanted.txt
-    if [ "$1" = run ]; then
-        sed '/^# --- test ---$/,$d' "$lock" >"$wanted"
-    else
-        cat "$lock" >"$wanted"
-    fi
+    case $1 in
+        run) sed '/^# --- site ---$/,$d' "$lock" ;;
+        site) sed '/^# --- test ---$/,$d' "$lock" ;;
+        *) cat "$lock" ;;
+    esac >"$wanted"
 }
 
 # set_up SECTIONS: prepares the environment, unless the stamp file shows that this lock file is
@@ -186,7 +186,8 @@ set_up() {
     install "$1"
     wait
     cp "$lock" "$stamp"
-    if [ "$1" = test ]; then cp "$lock" "$venv/masterless-run.lock"; fi
+    cp "$lock" "$venv/masterless-run.lock"
+    if [ "$1" = test ]; then cp "$lock" "$venv/masterless-site.lock"; fi
     rm -f "$install_marker"
     release_lock
 }
@@ -249,7 +250,7 @@ require_unused_venv() {
 
 # Succeeds if the lock file only adds packages to the previous installation.
 only_adds_packages() {
-    [ -e "$venv/masterless-run.lock" ] && ! grep -qvxF -f "$lock" "$venv/masterless-run.lock"
+    [ -e "$venv/masterless-run.lock" ] && ! grep -v '^#' "$venv/masterless-run.lock" | grep -qvxF -f "$lock"
 }
 
 # If another Python has a recent pip, the script uses that one. Installing pip into the environment
@@ -318,7 +319,7 @@ if [ "${1:-}" = test ]; then
     esac
     run_tests "$@"
 else
-    set_up run
+    if [ "${1:-}" = site ]; then set_up site; else set_up run; fi
     [ $# -gt 0 ] || set -- demo
     export MASTERLESS_PROG=./demo.sh
     # Python prints a traceback if Ctrl-C arrives during startup. -S shortens the startup, and

@@ -2,7 +2,7 @@
 
 - masterless-stubs/ declares the public API. PEP 561 has no `py.typed` marker for a single module, so
   type checkers would otherwise ignore masterless.py.
-- tui/cli/manual/ is a copy of docs/ for `masterless help`.
+- tui/cli/manual/ is a copy of docs/ for `masterless help` and `masterless site`.
 """
 
 from __future__ import annotations
@@ -61,4 +61,4 @@ class BuildFiles(_build_py):
 
 
 def _pages() -> list[str]:
-    return sorted(map(str, Path("docs").rglob("*.md")))
+    return sorted(map(str, Path("docs").rglob("*.*")))

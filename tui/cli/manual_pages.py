@@ -47,9 +47,13 @@ def page_name(relative_path: str) -> str:
     return (folder or INDEX) if stem == "README" else posixpath.join(folder, stem)
 
 
+def manual_directory() -> Path:
+    return INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
+
+
 def page_files() -> dict[str, Path]:
     """Return a mapping from each manual page's full name to its file. Top-level pages come first."""
-    docs = INSTALLED_DOCS if INSTALLED_DOCS.is_dir() else ROOT / "docs"
+    docs = manual_directory()
     paths = sorted(docs.rglob("*.md"), key=lambda path: (path.parent, path.name))
     return {page_name(path.relative_to(docs).as_posix()): path for path in paths}
 

@@ -19,17 +19,20 @@ from tui.cli.manual_pages import (
     pages,
     resolve_page_link,
 )
+from tui.cli.manual_search import search_manual
 from tui.cli.output import say
 from tui.cli.parser import Commands, suggest_closest
 from tui.cli.text.help_layout import format_entry, wrap_to_terminal
 from tui.names import SCREEN_TITLES, TAB_DIGITS
 
 WIDTH_MAX: Final = 100
+SEARCH_RESULTS_MAX: Final = 8
 SHELLS: Final = ("bash", "zsh", "fish")
 LINK: Final = r"(!?)\[([^\]]*)\]\((?![a-z]+://)([^)#]*)(?:#[^)]*)?\)"
 """A relative Markdown link or image. The groups are the image mark, the text and the path."""
 HELP_ENDS: Final = (
-    "Without an argument, `help` lists all commands and pages. `help terms` lists all terms."
+    "Without an argument, `help` lists all commands and pages. `help terms` lists all terms. "
+    "For any other text, `help` searches the manual."
 )
 GLOSSARY: Final = ("terms", "glossary")
 """The words that list all terms."""
@@ -101,7 +104,7 @@ def show_help(args: argparse.Namespace) -> int:
 
     If the name matches several topics, use the first match in this order: the full name or alias of
     a manual page, a command, the exact name of a glossary term, the last part of a manual page's
-    name, and any other spelling of a glossary term.
+    name, and any other spelling of a glossary term. If no topic matches, search the manual.
     """
     from tui.terms import TERM_NAMES, look_up
 
@@ -126,6 +129,10 @@ def show_help(args: argparse.Namespace) -> int:
         term = look_up(name)
         note = f"\nRun `{args.prog} help {term.name}` for a short definition.\n" if term else ""
         _show_manual_file(page_files()[stems[name]], args.prog, note)
+    elif (
+        name not in GLOSSARY and look_up(name) is None and (found := _search_text(topic, args.prog))
+    ):
+        say(found)
     else:
         say(_glossary_text(topic, args.prog, (*pages(), *stems, *commands.parsers)))
     return EXIT_OK
@@ -141,12 +148,27 @@ def _list_topics(commands: Commands, prog: str) -> None:
             title = page.readline().strip("# \n")
         say(format_entry(name, title, width))
     terms = f"Run `{prog} help TERM` to define a term such as quorum, or `{prog} help terms` to list the terms."
+    terms += " Any other text is searched for in the manual."
     say(f"\n{wrap_to_terminal(terms)}")
 
 
 def _show_manual_file(path: Path, prog: str, note: str = "") -> None:
     name = next(name for name, file in page_files().items() if file == path)
     show_page(path.read_text(encoding="utf-8") + note, prog, name)
+
+
+def _search_text(query: str, prog: str) -> str:
+    """Return the list of the sections that mention `query`, or an empty string if there are none."""
+    results = search_manual(query)
+    entries = [
+        f"{wrap_to_terminal(f'{each.heading} ({prog} help {each.page})')}\n"
+        + format_entry("", each.excerpt, 2)
+        for each in results[:SEARCH_RESULTS_MAX]
+    ]
+    if len(results) > SEARCH_RESULTS_MAX:
+        more = f"Showing {SEARCH_RESULTS_MAX} of {len(results)} sections. Add a word to narrow the search."
+        entries.append(wrap_to_terminal(more))
+    return "\n\n".join(entries)
 
 
 def _glossary_text(word: str, prog: str, other_topics: Iterable[str]) -> str:

@@ -1,0 +1,171 @@
+"""Builds the manual and the talk's hand-out as static web pages, with Zensical.
+
+The pages in docs/ are written in GitHub's Markdown, so that they can also be read in the repository
+and with `help`. This module adapts a temporary copy for Zensical, and takes the navigation from the
+table in docs/README.md. A link to a missing page or heading fails the build.
+"""
+
+from __future__ import annotations
+
+import posixpath
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from html import escape
+from importlib.metadata import distribution
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any, Final
+
+import yaml
+from markdown_it import MarkdownIt
+
+from tui.cli.errors import EXIT_FAILURE, CommandError
+from tui.cli.manual_pages import ROOT, manual_directory
+
+HANDOUT: Final = "handout.html"
+IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experiments.md"}
+"""Pages outside docs/ that the manual links to, each with its path in the site."""
+SCENARIO: Final = re.compile(r"^\./demo\.sh sim '(#[^']+)'\n```$", re.MULTILINE)
+"""The last line of a code block that opens a shared run. The group is the fragment of its link."""
+_LINK: Final = re.compile(r"\[([^\]]*)\]\((\.\./[^)#]*)(#[^)]*)?\)")
+_ERROR_LINES_MAX: Final = 40
+_CONFIG: Final = """
+site_name: masterless manual
+use_directory_urls: false
+theme:
+  font: false # A web font would come from another host.
+  features: [content.code.copy, navigation.footer, navigation.top, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+extra: {generator: false, homepage: ../index.html}
+validation: {invalid_links: true, invalid_link_anchors: true}
+markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences, toc: {permalink: true}]
+"""
+
+
+def build_manual(out: Path) -> None:
+    """Write the manual, the hand-out and the theme's licence notices to the directory `out`."""
+    build_pages(out)
+    export = ("talk", "--recorded", "--export", str((out / HANDOUT).resolve()))
+    _run_python("export the talk's hand-out", str(ROOT / "masterless.py"), *export)
+
+
+def build_pages(out: Path) -> None:
+    """Write everything except the hand-out. Raise `CommandError` if a link is broken."""
+    if find_spec("zensical") is None:
+        raise CommandError(
+            "building the manual requires the package zensical. Install masterless with its "
+            "`site` extra, as in `uv tool install '.[site]'`.",
+            EXIT_FAILURE,
+        )
+    with tempfile.TemporaryDirectory(prefix="manual-") as temporary:
+        project = Path(temporary)
+        _copy_pages(project / "docs")
+        index = (project / "docs" / "README.md").read_text("utf-8")
+        config = project / "mkdocs.yml"
+        config.write_text(_CONFIG + yaml.safe_dump({"nav": _navigation(index)}), "utf-8")
+        _run_python("build the manual", "-m", "zensical", "build", "--strict", "-f", str(config))
+        shutil.copytree(project / "site", out, dirs_exist_ok=True)
+    # These files need the site's address, which is unknown.
+    for name in ("404.html", "sitemap.xml"):
+        (out / name).unlink(missing_ok=True)
+    (out / "licenses.txt").write_text(_licence_notices(), "utf-8")
+
+
+def _copy_pages(docs: Path) -> None:
+    """Copy the manual to `docs`, and adapt each page. The copy is writable even if the original is not."""
+    source = manual_directory()
+    files = {path.relative_to(source).as_posix(): path for path in source.rglob("*.*")}
+    files |= {name: ROOT / path.removeprefix("../") for path, name in IMPORTED_PAGES.items()}
+    for name, path in files.items():
+        target = docs / name
+        target.parent.mkdir(parents=True, exist_ok=True)
+        if name.endswith(".md"):
+            target.write_text(adapt_for_site(path.read_text("utf-8"), name), "utf-8")
+        else:
+            shutil.copyfile(path, target)
+
+
+def adapt_for_site(text: str, name: str) -> str:
+    """Adapt the page at the path `name` in the manual. A command that opens a shared run gets a link
+    to the live cluster, and a link to a source file becomes plain text.
+    """
+    top = "../" * name.count("/")
+
+    def replace_link(link: re.Match[str]) -> str:
+        label, target, fragment = link.groups("")
+        path = posixpath.normpath(posixpath.join(posixpath.dirname(name), target))
+        if path in IMPORTED_PAGES:
+            return f"[{label}]({top}{IMPORTED_PAGES[path]}{fragment})"
+        return label if path.startswith("../") else link[0]
+
+    def add_button(command: re.Match[str]) -> str:
+        link = f'<a class="md-button" href="{top}../index.html{escape(command[1])}">'
+        return f"{command[0]}\n\n<p>{link}Run this scenario in your browser</a></p>"
+
+    return SCENARIO.sub(add_button, _LINK.sub(replace_link, _indent_lists(text)))
+
+
+def _indent_lists(text: str) -> str:
+    """Rewrite lists for Zensical's parser, which requires four spaces for each level, and an empty
+    line before a list and after an item that has several blocks.
+    """
+    lines = text.split("\n")
+    indents = [0] * len(lines)
+    separated: set[int] = set()
+    for token in MarkdownIt().parse(text):
+        if token.map is None:
+            continue
+        first, end = token.map
+        if token.type.endswith("_list_open") and token.level == 0:
+            separated.add(first)
+        elif token.type == "list_item_open":
+            for number in range(first + 1, end):
+                indents[number] += 3 - len(token.info + token.markup)
+            if any(not line.strip() for line in lines[first:end]):
+                separated |= {first, end}
+    return "\n".join(
+        "\n" * (number in separated) + " " * indents[number] + line
+        for number, line in enumerate(lines)
+    )
+
+
+def _navigation(index: str) -> list[dict[str, Any]]:
+    """Return the navigation tree, with a section for each row of the table in `index`."""
+    sections = [
+        {goal: [{title: path} for title, path in re.findall(r"\[([^\]]+)\]\(([^)]+)\)", links)]}
+        for goal, links in re.findall(r"(?m)^\| (.+?) \| (\[.+) \|$", index)
+    ]
+    return [
+        {"Contents": "README.md"},
+        *sections,
+        {"Hand-out of the talk": HANDOUT},
+        {"Live cluster": "../index.html"},
+    ]
+
+
+def _licence_notices() -> str:
+    """Return the licences of the theme, its scripts and the icons that the pages use."""
+    paths = [
+        path
+        for path in distribution("zensical-ui").files or ()
+        if path.name.startswith("LICENSE") and path.parent.name not in ("fontawesome", "simple")
+    ]
+    return "\n".join(f"==> {path} <==\n\n{path.read_text('utf-8')}" for path in paths)
+
+
+def _run_python(purpose: str, *arguments: str) -> None:
+    command = (sys.executable, *arguments)
+    result = subprocess.run(
+        command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
+    )
+    if result.returncode != 0:
+        output = (result.stdout + result.stderr).partition("Traceback (most")
+        lines = re.sub(r"\x1b\[[\d;]*m", "", output[0] + output[2][-300:]).splitlines()
+        raise CommandError(
+            "\n".join((f"cannot {purpose}:", *lines[-_ERROR_LINES_MAX:])), EXIT_FAILURE
+        )

@@ -1,0 +1,73 @@
+"""Searches the full text of the manual, for a `help` topic that is not a page, a command or a term."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from tui.cli.manual_pages import page_files
+
+_EXCERPT_CHARACTERS: Final = 70
+"""The length of an excerpt on each side of the match."""
+_HEADING_WEIGHT: Final = 10
+"""The number of matches in the text that a match in the heading is worth."""
+
+
+class SearchResult(NamedTuple):
+    page: str
+    heading: str
+    excerpt: str
+    score: int
+
+
+def search_manual(query: str) -> list[SearchResult]:
+    """Return the sections that contain `query`, the best first. If no section contains the phrase,
+    return the sections that contain all of its words. A word also matches the start of a longer word.
+    """
+    sections = list(_sections())
+    words = query.split()
+    return _search(sections, [" ".join(words)]) or _search(sections, words) if words else []
+
+
+def _search(sections: list[tuple[str, str, str]], phrases: list[str]) -> list[SearchResult]:
+    patterns = [re.compile(rf"(?<![^\W_]){re.escape(each)}", re.IGNORECASE) for each in phrases]
+    results = []
+    for page, heading, text in sections:
+        scores = [
+            _HEADING_WEIGHT * len(p.findall(heading)) + len(p.findall(text)) for p in patterns
+        ]
+        if all(scores):
+            results.append(SearchResult(page, heading, _excerpt(text, patterns[0]), sum(scores)))
+    return sorted(results, key=lambda result: -result.score)
+
+
+def _sections() -> Iterator[tuple[str, str, str]]:
+    """Yield the page name, the heading and the plain text of each section."""
+    for page, path in page_files().items():
+        sections: list[list[str]] = [[page]]
+        in_code = False
+        for line in path.read_text(encoding="utf-8").splitlines():
+            if line.lstrip().startswith("```"):
+                in_code = not in_code
+            elif not in_code and re.match(r"#+ ", line):
+                sections.append([line.lstrip("#")])
+            else:
+                sections[-1].append(line)
+        for heading, *lines in sections:
+            if lines:
+                yield page, _plain_text(heading), _plain_text(" ".join(lines))
+
+
+def _plain_text(markdown: str) -> str:
+    text = re.sub(r"!?\[([^\]]*)\]\([^)]*\)", r"\1", markdown)
+    return " ".join(re.sub(r"<!--.*?-->|\|(?:---\|)+|\*\*|`", "", text).split())
+
+
+def _excerpt(text: str, pattern: re.Pattern[str]) -> str:
+    """Return the whole words around the first match, or the start of `text` if it has no match."""
+    match = pattern.search(text)
+    first, last = match.span() if match else (0, _EXCERPT_CHARACTERS)
+    start = text.rfind(" ", 0, max(first - _EXCERPT_CHARACTERS, 0)) + 1
+    end = text.find(" ", last + _EXCERPT_CHARACTERS)
+    return ("..." if start else "") + (text[start:] if end < 0 else f"{text[start:end]}...")
