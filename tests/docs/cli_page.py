@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import argparse
 import os
+import re
 import textwrap
+from collections import Counter
 from collections.abc import Iterator
 from unittest import mock
 
 import masterless
-from tests.docs.markdown import anchor, code_list, fenced, page, sentence, table
+from tests.docs.markdown import code_list, fenced, page, sentence, table
 from tui.cli.commands.guide import absolute_command_line
 
 PROG = "./demo.sh"
+HEADER = ("Argument", "Description")
+Row = tuple[str, str]
 INTRODUCTION = """
 This page lists every command and option. In a clone of the repository, run the commands with
 `./demo.sh`. If you [install](../install.md) the package, the `masterless` command takes the same arguments.
@@ -24,21 +28,20 @@ arguments. If an argument starts with a hyphen, put `--` before it.
 [Status codes](status.md#exit-statuses) explains the exit statuses, and [Configuration](configuration.md)
 describes the environment variables. The `./demo.sh test` command exists only in a clone, and is
 described in [Testing](../contributing/testing.md).
+
+## Shared arguments
+
+The following arguments have the same meaning in every command that lists them as shared.
 """
 
 
 def render() -> str:
     environment = {k: v for k, v in os.environ.items() if not k.startswith("MASTERLESS_")}
     with mock.patch.dict(os.environ, {**environment, "MASTERLESS_PROG": PROG}, clear=True):
-        commands = _subcommands(masterless.parser(["--help"], PROG))
-        overview = [(f"[`{name}`](#{anchor(name)})", sentence(commands[name])) for name in commands]
-        sections = [block for name in commands for block in _section([name], commands[name])]
-        text = page(
-            "Command-line reference",
-            INTRODUCTION,
-            table(("Command", "Purpose"), overview),
-            *sections,
-        )
+        commands = list(_commands([], masterless.parser(["--help"], PROG)))
+        shared = _shared_rows([parser for _, _, parser in commands])
+        sections = [block for command in commands for block in _section(*command, shared)]
+        text = page("Command-line reference", INTRODUCTION, table(HEADER, shared), *sections)
         return text.replace(absolute_command_line(), "/path/to/demo.sh")
 
 
@@ -63,21 +66,50 @@ def find_parser(path: list[str]) -> argparse.ArgumentParser:
     return parser
 
 
-def _section(path: list[str], summary: str) -> Iterator[str]:
-    parser = find_parser(path)
-    verbs = _subcommands(parser)
+def _commands(
+    path: list[str], parser: argparse.ArgumentParser
+) -> Iterator[tuple[list[str], str, argparse.ArgumentParser]]:
+    """Yield the path, the help string and the parser of each command below `parser`."""
+    for name, summary in _subcommands(parser).items():
+        command = find_parser([*path, name])
+        yield [*path, name], summary, command
+        yield from _commands([*path, name], command)
+
+
+def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
     hidden = (argparse._HelpAction, argparse._SubParsersAction)
     actions = [
         a for a in parser._actions if a.help != argparse.SUPPRESS and not isinstance(a, hidden)
     ]
-    actions.sort(key=lambda action: bool(action.option_strings))
+    return sorted(actions, key=lambda action: bool(action.option_strings))
+
+
+def _row(parser: argparse.ArgumentParser, action: argparse.Action) -> Row:
+    return _names(action), _help(parser, action)
+
+
+def _shared_rows(parsers: list[argparse.ArgumentParser]) -> list[Row]:
+    """Return the rows that several commands have. Each name gets only its most frequent description."""
+    counts = Counter(_row(parser, action) for parser in parsers for action in _actions(parser))
+    shared: dict[str, Row] = {}
+    for row, count in counts.most_common():
+        if count > 1:
+            shared.setdefault(re.split("[ `]", row[0])[1], row)
+    return sorted(shared.values())
+
+
+def _section(
+    path: list[str], summary: str, parser: argparse.ArgumentParser, shared: list[Row]
+) -> Iterator[str]:
+    actions = _actions(parser)
+    rows = [_row(parser, action) for action in actions]
     yield f"{'#' * (len(path) + 1)} {' '.join(path)}"
     yield _paragraphs(parser, parser.description) or sentence(summary)
-    yield fenced(_usage(path, actions, has_verbs=bool(verbs)))
-    yield table(("Argument", "Description"), [(_names(a), _help(parser, a)) for a in actions])
+    yield fenced(_usage(path, actions, has_verbs=bool(_subcommands(parser))))
+    yield table(HEADER, [row for row in rows if row not in shared])
+    if names := [re.split("[ `]", row[0])[1] for row in rows if row in shared]:
+        yield f"[Shared arguments](#shared-arguments): {code_list(names)}."
     yield _paragraphs(parser, parser.epilog)
-    for verb, text in verbs.items():
-        yield from _section([*path, verb], text)
 
 
 def _usage(path: list[str], actions: list[argparse.Action], *, has_verbs: bool) -> str:

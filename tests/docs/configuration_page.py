@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import ast
 from collections.abc import Iterator
-
-from msgspec import Struct
 
 from cluster.config import DEMO, LAN
 from tests.docs import source
@@ -106,11 +103,28 @@ A profile is a complete set of node parameters. Select one with `--profile`.
 - The `lesson` profile is the `demo` profile for the nodes of [the tutorial](../tutorial.md). Its suspicion timeout is
   6 to 7 seconds, and it keeps dead nodes on the ring and hints on disk for a year.
 
-The tables below list the value of every parameter in `demo` and `lan`. On a real node, you can change only the
-parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change any parameter by
-passing a [`Config`](../applications/python.md#simulate-a-cluster). A parameter whose name ends in `_us`
+The following table lists the main parameters, and `cluster/config.py` documents every parameter. On a real node,
+you can change only the parameters that have an [option of the `node` command](cli.md#node). In a simulation, you can change
+any parameter by passing a [`Config`](../applications/python.md#simulate-a-cluster). A parameter whose name ends in `_us`
 is stored in microseconds.
 """
+
+
+PARAMETERS = {
+    "membership": (
+        "probe_period_us", "probe_timeout_us", "suspicion_min_us", "suspicion_max_us",
+        "crash_suspicion_us", "evict_after_us",
+    ),
+    "ring": ("partitions", "replicas"),
+    "data": (
+        "read_quorum", "write_quorum", "operation_timeout_us", "hints_max", "hint_window_us",
+        "transfer_bytes_per_s", "drain_max_us",
+    ),
+    "repair": ("exchange_period_us",),
+    "reap": ("tombstone_grace_us",),
+    "rooms": ("call_timeout_us",),
+    "architecture": ("queue_max", "failover_after_us", "election_after_us"),
+}  # fmt: skip
 
 
 def render() -> str:
@@ -124,28 +138,17 @@ def render() -> str:
         ENVIRONMENT,
         table(("Variable", "Description"), [(f"`{k}`", text) for k, text in VARIABLES.items()]),
         PROFILES,
-        _parameters(DEMO, LAN),
-        *_groups(),
+        table(("Parameter", "`demo`", "`lan`", "Description"), _parameters()),
     )
 
 
-def _groups() -> Iterator[str]:
-    for name in DEMO.__struct_fields__:
-        group = getattr(DEMO, name)
-        if isinstance(group, Struct):
-            yield f"### `{name}` parameters"
-            yield ast.get_docstring(source.definition(type(group))) or ""
-            yield _parameters(group, getattr(LAN, name))
-
-
-def _parameters(demo: Struct, lan: Struct) -> str:
-    docs = {each.name: each.doc for each in source.attributes(source.definition(type(demo)))}
-    rows = [
-        (f"`{name}`", *(format_value(name, getattr(p, name)) for p in (demo, lan)), docs[name])
-        for name in demo.__struct_fields__
-        if not isinstance(getattr(demo, name), Struct)
-    ]
-    return table(("Parameter", "`demo`", "`lan`", "Description"), rows)
+def _parameters() -> Iterator[tuple[str, ...]]:
+    for group, names in PARAMETERS.items():
+        demo, lan = getattr(DEMO, group), getattr(LAN, group)
+        docs = {each.name: each.doc for each in source.attributes(source.definition(type(demo)))}
+        for name in names:
+            values = (format_value(name, getattr(profile, name)) for profile in (demo, lan))
+            yield (f"`{group}.{name}`", *values, docs[name])
 
 
 def format_value(name: str, value: object) -> str:

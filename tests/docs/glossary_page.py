@@ -6,13 +6,12 @@ from collections.abc import Iterator
 
 from tests.docs.markdown import anchor, page
 from tui.cli.manual_pages import ALIASES
-from tui.names import SCREEN_TITLES
 from tui.terms import TERMS, Term
 
 INTRODUCTION = """
 This page defines the terms that the manual and the dashboard use. Most entries give the general
 meaning first, and then explain how masterless applies it. To read a definition in a terminal, run
-`./demo.sh help TERM`. In the dashboard, type `:explain TERM`.
+`./demo.sh help TERM`, which also names the tab that shows the term. In the dashboard, type `:explain TERM`.
 """
 
 
@@ -24,12 +23,7 @@ def render() -> str:
 def _entry(term: Term) -> Iterator[str]:
     yield f"## {term.name}"
     yield f"{term.definition} {term.application}".strip()
-    references = [
-        "See also " + ", ".join(f"[{name}](#{anchor(name)})" for name in term.related) + "."
-    ]
-    if term.screen is not None:
-        references.append(f"The dashboard shows this on the {SCREEN_TITLES[term.screen]} screen.")
-    if term.page:
-        name = ALIASES.get(term.page, term.page)
-        references.append(f"For details, read [{name}](../{name}.md).")
-    yield " ".join(references)
+    links = [f"[{name}](#{anchor(name)})" for name in term.related]
+    page_name = ALIASES.get(term.page, term.page)
+    details = f" Read [{page_name}](../{page_name}.md)." if page_name else ""
+    yield f"See also {', '.join(links)}.{details}"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 
 from tests.docs.http_errors import ERRORS
@@ -19,14 +20,20 @@ INTRODUCTION = """
 Every node serves this API on its HTTP address, and any node accepts requests for any key, room or topic.
 The same API is described in an [OpenAPI 3.1 file](openapi.yaml). For examples, read the guides to
 [keys](../applications/keys.md), [rooms](../applications/rooms.md), [topics](../applications/topics.md) and
-[pipelines](../applications/pipelines.md).
+[pipelines](../pipelines.md).
 
-If a node was started with `--token-file`, send a token in the header `Authorization: Bearer TOKEN`. The table
-shows the scope that each operation requires. The `write` scope includes `read`, and the `admin` scope includes
+If a node was started with `--token-file`, send a token in the header `Authorization: Bearer TOKEN`. Each section
+gives the scope that its operation requires. The `write` scope includes `read`, and the `admin` scope includes
 both. [Secure a cluster](../operations/security.md) explains how to create tokens.
 
 Every `GET` operation also supports `HEAD`. A node rejects unknown query parameters with the status 400.
+Each operation lists its [error codes](#error-codes), followed by their status in parentheses.
+
+## Shared parameters
+
+Several operations accept the following parameters.
 """
+PARAMETER_HEADER = ("Parameter", "Location", "Description")
 ERROR_NOTES = """
 ## Error codes
 
@@ -38,20 +45,20 @@ Any operation can also fail for a general reason, such as a missing token or an 
 
 def render() -> str:
     operations = served_operations()
-    overview = [
-        (
-            f"[`{name}`](#{anchor(name)})",
-            f"`{scope}`" if (scope := required_scope(name, route)) else "No token required",
-            TEXT["operations"][name]["summary"],
-        )
-        for name, route in operations.items()
-    ]
+    uses = Counter(
+        key for each in TEXT["operations"].values() for key in each.get("parameters", ())
+    )
+    shared = [key for key, count in uses.items() if count > 1]
     errors = [(f"`{code}`", str(status), text) for code, (status, text) in ERRORS.items()]
     return page(
         "HTTP API reference",
         INTRODUCTION,
-        table(("Operation", "Scope", "Purpose"), overview),
-        *(block for name in operations for block in _operation(name)),
+        table(PARAMETER_HEADER, map(_parameter, shared)),
+        *(
+            block
+            for name, route in operations.items()
+            for block in _operation(name, required_scope(name, route), shared)
+        ),
         "## Response headers",
         table(("Header", "Description"), [(f"`{k}`", text) for k, text in TEXT["headers"].items()]),
         "## JSON objects",
@@ -61,21 +68,21 @@ def render() -> str:
     )
 
 
-def _operation(name: str) -> Iterator[str]:
+def _operation(name: str, scope: str | None, shared: list[str]) -> Iterator[str]:
     operation = TEXT["operations"][name]
+    keys = operation.get("parameters", ())
     yield f"## {name}"
-    yield f"{operation['summary']} {operation.get('text', '')}".strip()
-    yield table(
-        ("Parameter", "Location", "Description"), map(_parameter, operation.get("parameters", ()))
-    )
+    access = f"Scope: `{scope}`." if scope else "No token is required."
+    yield " ".join(filter(None, (operation["summary"], operation.get("text"), access)))
+    yield table(PARAMETER_HEADER, [_parameter(key) for key in keys if key not in shared])
+    if names := [_parameter(key)[0] for key in keys if key in shared]:
+        yield f"[Shared parameters](#shared-parameters): {', '.join(names)}."
     if "body" in operation:
         yield _payload(operation["body"])
     rows = [(str(status), _payload(each)) for status, each in operation["responses"].items()]
-    rows += [
-        (str(status), f"[Error codes](#error-codes): {code_list(codes)}.")
-        for status, codes in errors_by_status(operation).items()
-    ]
     yield table(("Status", "Response"), rows)
+    if errors := errors_by_status(operation).items():
+        yield f"Errors: {'; '.join(f'{code_list(codes)} ({status})' for status, codes in errors)}."
 
 
 def _parameter(key: str) -> tuple[str, str, str]:

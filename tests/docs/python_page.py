@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import ast
 import inspect
-import re
 import textwrap
 from collections.abc import Iterator
 from typing import Any
 
 import masterless
 from tests.docs import source
-from tests.docs.markdown import anchor, fenced, page, table
+from tests.docs.markdown import fenced, page, table
 
 INTRODUCTION = """
 This page lists every name that `import masterless` provides. For examples, read
@@ -19,21 +18,24 @@ This page lists every name that `import masterless` provides. For examples, read
 
 These names, and the objects that their methods return, are the public API. All other names are
 internal, including everything in the packages `cluster`, `tui` and `talk`. An internal name can change
-in any release. The names of version 0.1 still work, but a name that has moved issues a `DeprecationWarning`.
+in any release. The names of [earlier releases](../operations/upgrade.md) still work, but a name that has moved issues a
+`DeprecationWarning`.
 """
+ASYNC_CLIENT = """
+The constructor has no `transport` argument. Every method except `subscribe` is a coroutine, and `subscribe`
+returns an [`AsyncSubscription`](#asyncsubscription). Close the subscriptions before you close the client.
+"""
+MAIN_ATTRIBUTES = {
+    "ClusterView": ("at", "nodes", "events", "incidents", "troubles", "observed"),
+    "NodeView": ("window", "connected", "reported_at", "beliefs", "transfers", "rule", "extras"),
+}
+"""The attributes that the page describes. The other attributes of these classes serve the dashboard."""
 
 
 def render() -> str:
     targets = [getattr(masterless, name) for name in masterless.__all__]
-    overview = [(f"[`{t.__name__}`](#{anchor(t.__name__)})", _summary(t)) for t in targets]
     sections = (block for target in targets for block in _section(target))
-    return page(
-        "Python API reference", INTRODUCTION, table(("Name", "Summary"), overview), *sections
-    )
-
-
-def _summary(target: Any) -> str:
-    return re.split(r"(?<=\.)\s", ast.get_docstring(source.definition(target)) or "")[0]
+    return page("Python API reference", INTRODUCTION, *sections)
 
 
 def _doc(node: Any) -> str:
@@ -53,10 +55,20 @@ def _section(target: Any) -> Iterator[str]:
     nodes = [source.definition(each) for each in reversed(bases)]
     methods = {method.name: method for each in nodes for method in source.methods(each)}
     yield _doc(node)
+    if target is masterless.AsyncClient:
+        yield ASYNC_CLIENT
+        return
     if "__init__" in methods and _is_constructed_by_users(target):
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
-    yield from _attributes([each for node in nodes for each in source.attributes(node)])
+    attributes = [each for node in nodes for each in source.attributes(node)]
+    if main := MAIN_ATTRIBUTES.get(name):
+        attributes = [
+            a if a.name in main else a._replace(annotation="", doc="") for a in attributes
+        ]
+    yield from _attributes(attributes)
+    if main:
+        yield "The source file `tui/view/model.py` documents the other attributes."
     for method in methods.values():
         if not method.name.startswith("_") and not source.is_property(method):
             yield f"### {name}.{method.name}"

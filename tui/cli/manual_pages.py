@@ -19,6 +19,7 @@ INDEX: Final = "index"
 ALIASES: Final = {
     "access": "operations/security",
     "applications": "applications/client",
+    "applications/pipelines": "pipelines",
     "architectures": "concepts/architectures",
     "compiled": "install",
     "hosts": "operations/deploy",
@@ -28,7 +29,6 @@ ALIASES: Final = {
     "measured": "reference/benchmarks",
     "metrics": "operations/monitoring",
     "operating": "operations/maintenance",
-    "pipelines": "applications/pipelines",
     "presenting": "talk",
     "python-api": "reference/python-api",
     "rooms": "applications/rooms",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -13,6 +14,7 @@ import masterless
 from cluster.lab.directory import write_http_addresses
 from tui.cli import manual_pages
 from tui.cli.commands.guide import adapt_for_terminal
+from tui.cli.manual_search import search_manual
 
 
 def run(capsys: pytest.CaptureFixture[str], *words: str) -> str:
@@ -99,6 +101,37 @@ def test_misspelled_argument_gets_a_suggestion(
     assert "did you mean --watch?" in usage_error(capsys, "status", "7400", "--wacth")
     assert masterless.main(["help", "room1"]) == 2
     assert "did you mean room" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("words", "page"),
+    [
+        (("backup",), "operations/maintenance"),
+        (("CLUSTERDOWN",), "inspect/redis-troubleshooting"),
+        (("rotate", "secret"), "operations/security"),
+        (("quorum",), "concepts/replication"),
+    ],
+)
+def test_help_names_the_page_that_explains_a_topic_first(
+    words: tuple[str, ...], page: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert re.findall(r"masterless\s+help\s+([\w/-]+)", run(capsys, "help", *words))[0] == page
+
+
+@pytest.mark.usefixtures("installed_manual")
+def test_search_ranks_headings_first_and_ignores_markup(tmp_path: Path) -> None:
+    (tmp_path / "a.md").write_text(
+        "# A\n\nA rolling\n`restart` is [safe](hidden.md).\n\n```sh\n# comment\n```\n\n"
+        "## Rolling restarts\n\nText.\n\n## Apart\n\nRestart it while it is rolling.\n"
+    )
+
+    def headings(query: str) -> list[str]:
+        return [result.heading for result in search_manual(query)]
+
+    assert headings("ROLLING restart") == ["Rolling restarts", "A"]
+    assert headings("while restart") == ["Apart"]
+    assert headings("comment") == ["A"]
+    assert headings("hidden") == headings("olling") == headings("(.*") == headings(" ") == []
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

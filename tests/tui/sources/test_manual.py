@@ -12,7 +12,8 @@ TUI = Path(__file__).parents[3] / "tui"
 @pytest.mark.parametrize("system", ["redis", "etcd", "erlang"])
 def test_manual_lists_each_finding(system):
     """Look up the longest fixed phrase of each impact that the health checks assign to a variable."""
-    page = (TUI.parent / f"docs/inspect/{system}.md").read_text("utf-8")
+    pages = (TUI.parent / "docs/inspect").glob(f"{system}*.md")
+    page = " ".join(path.read_text("utf-8") for path in pages)
     page = " ".join(page.lower().split())
     folder = TUI / "engines" / system
     files = (*folder.glob("health*.py"), *folder.glob("health/*.py"))

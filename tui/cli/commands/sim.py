@@ -70,11 +70,9 @@ A simulation is deterministic: the same seed and options produce exactly the sam
 --check runs each seed a second time in a process with a different Python hash seed. The exit status is 1
 if an invariant is violated or the two runs differ.
 Five fault schedules reproduce the conditions of bug reports about the Elixir process registries Horde and Swarm:
-vanish (processes disappear after a network partition, horde#186), multiply (a process is duplicated as
-nodes are removed, horde#207), forget (state is lost after a network partition or a node failure, horde#161
-and swarm#47), stuck (the registry stops synchronising after many crashes, swarm#130) and twins (two copies of
-a process keep running after a network partition, swarm#86).
-"""
+vanish (processes disappear after a network partition), multiply (a process is duplicated as nodes are
+removed), forget (state is lost after a network partition or a node failure), stuck (the registry stops
+synchronizing after many crashes) and twins (two copies of a process keep running after a network partition)."""
 
 
 def add(commands: Commands) -> None:
