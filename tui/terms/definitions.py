@@ -246,7 +246,7 @@ TERMS: Final = (
          "The summary of a cluster's health in the dashboard's second row and in the output of `status`.",
          "It is built from findings. Each finding has a stable code for scripts.",
          ("incident",), "home", "operations/monitoring"),
-    Term("version vector", ("vector clock", "dotted version vector", "causal context", "causality"),
+    Term("version vector", ("vector clock", "dotted version vector", "causality"),
          "A counter for each node that has written a key. It shows, without clocks, whether one version "
          "replaces another or both are concurrent.",
          "masterless uses dotted version vectors, and keeps concurrent versions as siblings.",
