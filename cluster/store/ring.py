@@ -100,6 +100,11 @@ def _rendezvous_score(partition: int, member: NodeId) -> int:
     return int.from_bytes(hashlib.blake2b(data, digest_size=8).digest(), "big")
 
 
+def score_percent(partition: int, member: NodeId) -> int:
+    """Return a member's score for a partition, scaled to the range from 0 to 99."""
+    return _rendezvous_score(partition, member) * 100 >> 64
+
+
 @lru_cache(maxsize=4_096)
 def _scored_partitions(member: NodeId, partitions: int) -> tuple[tuple[int, int, NodeId], ...]:
     """Return a member's hash score for every partition, best score first.

@@ -1,13 +1,12 @@
 """The interactive tutorial: the dashboard, with the current lesson in place of its Overview.
 
 All of the dashboard's tabs and keys keep working. On the Overview, the lesson takes over enter,
-backspace and escape, and also the up and down arrows while a question is open.
+backspace and escape, and also the digits and the up and down arrows while a question is open.
 """
 
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Callable, Sequence
 from time import monotonic
 from typing import ClassVar, Final
@@ -16,10 +15,10 @@ from msgspec.structs import replace
 from textual.binding import Binding, BindingType
 
 from cluster.values.members import NodeId
-from talk.learn.backends import LessonBackend, LiveLessonBackend
+from talk.learn.backends import LessonBackend
 from talk.learn.controls import UserControl, control_for_action
 from talk.learn.lesson import Lesson
-from talk.learn.menu import LessonMenu
+from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
 from talk.learn.reader import CHOOSE_FIRST, LessonUserActions
 from talk.learn.screen import (
@@ -33,10 +32,11 @@ from talk.learn.screen import (
     paint_return_hint,
 )
 from talk.learn.session import FactForwarder, LessonSession
+from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
-from tui.app import ignore_ctrl_z, leave_on_signal
+from tui.commands import parse_quorums
 from tui.dashboard.actions import FaultInjector
-from tui.dashboard.app import SMALLEST, SWITCH, MasterlessApp
+from tui.dashboard.app import SMALLEST, MasterlessApp
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.frame_widget import FrameView
 from tui.dashboard.options import DashboardOptions
@@ -58,10 +58,8 @@ _LESSON_KEYS: Final[tuple[FooterKey, ...]] = (
     ("t", "all lessons", "tutorial"),
     ("e", "explain", "explain"),
     ("q", "quit", "quit"),
-    ("2-0", "other tabs", None),
-    ("r", "replay slowly", "replay"),
-    ("?", "help", "help"),
 )
+_MORE_KEYS: Final[tuple[FooterKey, ...]] = (("r", "replay slowly", "replay"), ("?", "help", "help"))
 
 
 class _LessonLoop:
@@ -90,7 +88,13 @@ class TutorialApp(MasterlessApp):
         async def create_source(_take: FactSink) -> tuple[FactSource, FaultInjector]:
             return _LessonLoop(self), reader
 
-        options = DashboardOptions("lesson", appearance=appearance, store=reader, tutorial=True)
+        options = DashboardOptions(
+            "lesson",
+            appearance=appearance,
+            store=reader,
+            read_replicas=reader.read_replicas,
+            tutorial=True,
+        )
         super().__init__(
             create_source,
             options,
@@ -105,7 +109,8 @@ class TutorialApp(MasterlessApp):
         self._requested = first
         """The lesson to start once the previous cluster has stopped."""
         self._new_backend = new_backend
-        self._film = AnimationPlayer(1)
+        self.animations = AnimationPlayer(1)
+        """The overlay animation. Set its `film` in advance where worker processes are unavailable."""
         self._page, self._pages = 0, 1
         self._position: tuple[object, ...] = ()
         """The part of the lesson's state that the selection was last adjusted to."""
@@ -124,7 +129,7 @@ class TutorialApp(MasterlessApp):
                     await self.session.pass_time()
                     self._sync_with_lesson_page()
         finally:
-            await self._film.stop()
+            await self.animations.stop()
             if self.session is not None:
                 await self.session.stop()
 
@@ -134,6 +139,8 @@ class TutorialApp(MasterlessApp):
         lesson, self._requested = self._requested, None
         assert lesson is not None
         self.session = LessonSession(lesson, self._new_backend())
+        title = "simulated" if self.session.backend.simulated else "lesson"
+        self.options = replace(self.options, title=title)
         self.session.performance.listeners.append(
             FactForwarder(self.feed.facts.extend, self.reset_history)
         )
@@ -147,6 +154,13 @@ class TutorialApp(MasterlessApp):
         if self.session is None:
             return
         state = self.session.state
+        action = state.step.action if state.next_action == "act" else None
+        if (
+            action
+            and action.verb == "quorum"
+            and self.keys.quorums == parse_quorums(" ".join(action.args))
+        ):
+            self.session.advance_lesson()
         position = (state.shown, state.showing_result, state.phase, state.detour)
         if position == self._position:
             return
@@ -155,10 +169,12 @@ class TutorialApp(MasterlessApp):
             self._page = 0
         if state.is_complete:
             self.completed.add(state.lesson.progress_id)
-        if state.phase == "ready" and state.current + 2 >= self._first_animation(state.lesson):
-            self._film.begin(state.lesson.deck)
+        if state.phase == "ready" and not self.animations.film:
+            self.animations.begin(state.lesson.deck)
         if state.detour:
             return
+        if state.phase != "running":
+            self.keys.quorums = self.session.backend.quorums
         node = control_for_action(state.step.action).node if state.is_awaiting_user else ""
         self.state.selection = replace(
             self.state.selection, selected=NodeId(node) if node else None
@@ -170,20 +186,25 @@ class TutorialApp(MasterlessApp):
         ):
             self.keys.track_key(view.options["key"])
 
-    @staticmethod
-    def _first_animation(lesson: Lesson) -> int:
-        kinds = [step.result_diagram.kind if step.result_diagram else "" for step in lesson.steps]
-        return kinds.index("overlay") if "overlay" in kinds else 0
-
     # --- keys ------------------------------------------------------------------------------------
 
     def action_do(self, action: Action) -> None:
+        on_card = not (self.in_menu or self._is_starting()) and self._shows_lesson()
+        if on_card and action in DIGITS and self.session and self.session.state.has_open_question:
+            self._choose_answer(self.session.state, DIGITS[action])
         # The left and right arrows still select a node while the other arrows choose an answer.
-        if action in ("left", "right") and not self.in_menu and self._shows_lesson():
+        elif on_card and action in ("left", "right"):
             super().do("next_node" if action == "right" else "previous_node")
             self.state.dirty = True
         else:
             super().action_do(action)
+
+    def _choose_answer(self, state: LessonState, number: int) -> None:
+        count, self._page, self.state.dirty = len(state.step.choices), self._pages - 1, True
+        if number <= count:
+            state.choices[state.shown] = number - 1
+        advice = f"Choose an answer from 1 to {count}. Digits open tabs again after the result."
+        self.state.show_notice("" if number <= count else advice)
 
     def action_restart(self) -> None:
         if self.session is not None and not self.in_menu:
@@ -246,8 +267,7 @@ class TutorialApp(MasterlessApp):
         """
         assert self.session is not None
         state = self.session.state
-        has_question = state.is_awaiting_user and bool(state.step.choices) and not state.detour
-        if action in ("next_node", "previous_node") and has_question:
+        if action in ("next_node", "previous_node") and state.has_open_question:
             self._page = self._pages - 1
             state.select_adjacent_answer(1 if action == "next_node" else -1)
         elif action in ("node", "run"):
@@ -319,10 +339,10 @@ class TutorialApp(MasterlessApp):
 
     def _lesson_frame(self, session: LessonSession, scene: Scene, width: int, height: int) -> Frame:
         view, picture = displayed_diagram(session.state), None
-        position_us = self._film.playback_us(view, monotonic(), frozen=False)
+        position_us = self.animations.playback_us(view, monotonic(), frozen=False)
         if view is not None:
             picture = StepDiagram(
-                view, session.copies, looped_playback(self._film.film, position_us)
+                view, session.copies, looped_playback(self.animations.film, position_us)
             )
         frame, self._pages = paint_lesson(
             scene, (width, height), session.state, picture, self._page, session.activity_text
@@ -332,7 +352,10 @@ class TutorialApp(MasterlessApp):
             paint_prompt_overlay(frame, scene.typing, scene)
         else:
             past: tuple[FooterKey, ...] = (("L", "back to live", "live"),) if scene.frozen else ()
-            paint_lesson_footer(frame, scene, (*past, *_LESSON_KEYS))
+            tabs: tuple[FooterKey, ...] = (("2-0", "other tabs", None),)
+            if session.state.has_open_question:
+                tabs = ()
+            paint_lesson_footer(frame, scene, (*past, *_LESSON_KEYS, *tabs, *_MORE_KEYS))
         return frame
 
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
@@ -340,25 +363,3 @@ class TutorialApp(MasterlessApp):
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
         prompt = f"{'Continue' if self._can_resume() else 'Start'} lesson {self.menu.lesson.number}"
         return self.menu.paint(frame, scene, prompt, "explore on your own")
-
-
-async def run_lessons(
-    lessons: Sequence[Lesson], first: Lesson | None, appearance: AppearanceOptions, seed: int
-) -> int:
-    """Run the tutorial on real nodes, and return the exit status.
-
-    Return `SWITCH` if the user switched to the demo.
-    """
-    for name in ("COLUMNS", "LINES"):  # These variables would override the terminal's size.
-        os.environ.pop(name, None)
-    app = TutorialApp(
-        lessons, first, lambda: LiveLessonBackend(seed), CompletedLessons(), appearance
-    )
-    leave_on_signal(app.leave)
-    try:
-        status = await app.run_async()
-    finally:
-        ignore_ctrl_z()
-    if app.failure is not None:
-        raise app.failure
-    return SWITCH if app.switching else status or app.return_code or 0

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from itertools import chain
 from typing import Final, NamedTuple
 
+from cluster.values.members import NodeId
 from talk.learn.card_text import Paragraph, Section, card_sections, next_key_prompt
 from talk.learn.state import LessonState
 from tui.draw.frame import Button, Frame, StyledText, ink_at, ink_index
@@ -85,7 +86,13 @@ def full_card_height(state: LessonState, width: int) -> int:
 
 
 def paint_card(
-    frame: Frame, box: Box, state: LessonState, page: int, activity: str, typed_text: str = ""
+    frame: Frame,
+    box: Box,
+    state: LessonState,
+    page: int,
+    activity: str,
+    typed_text: str = "",
+    selected: NodeId | None = None,
 ) -> int:
     """Draw one page of the card, and return the number of pages."""
     card = Frame(box.width, box.height)
@@ -95,7 +102,7 @@ def paint_card(
     room = box.width - len(f"Lesson {lesson.number}") - text_width(state.step.title) - 12
     status = first_fitting([f"{dots} {position}", position], room) or f"{state.shown + 1}/{total}"
     inner = paint_popup_border(card, f"Lesson {lesson.number}", state.step.title, status)
-    cap, instruction = next_key_prompt(state, activity, typed_text)
+    cap, instruction = next_key_prompt(state, activity, typed_text, selected)
     prompt_rows = len(wrap(instruction, max(1, inner.width - len(cap) - 3))) or 1
     roomy = inner.height >= _ROOMY_ROWS
     sections = card_sections(state)

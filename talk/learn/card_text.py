@@ -55,7 +55,9 @@ def card_sections(state: LessonState) -> list[Section]:
         question = sections.pop() if sections else []
         answers = [
             Paragraph(
-                _to_styled_text(answer.text), ("● " if n == choice else "○ ", "muted"), n == choice
+                _to_styled_text(answer.text),
+                (f"{'●' if n == choice else '○'} {n + 1} ", "accent"),
+                n == choice,
             )
             for n, answer in enumerate(step.choices)
         ]
@@ -63,21 +65,25 @@ def card_sections(state: LessonState) -> list[Section]:
     return sections
 
 
-def next_key_prompt(state: LessonState, activity: str, typed_text: str = "") -> tuple[str, str]:
+def next_key_prompt(
+    state: LessonState, activity: str, typed_text: str = "", selected: NodeId | None = None
+) -> tuple[str, str]:
     """Return the key that the reader should press next, and what the key does.
 
-    `typed_text` is the text on the dashboard's command line.
+    `typed_text` is the text on the dashboard's command line, and `selected` is the selected node.
     """
     step, steps = state.step, state.lesson.steps
     match state.next_action:
         case "wait":
             return "", activity
         case "choose":
-            return "↑↓", "Choose your answer."
+            return f"1-{len(step.choices)}", "Choose your answer with a digit, or with ↑ and ↓."
         case "act":
             control = control_for_action(step.action)
             if control.command and typed_text.strip() == control.command:
                 return "enter", f"Run the command :{control.command}"
+            if not control.command and control.node and selected not in (None, control.node):
+                return "enter", f"Select {control.node} again. {selected} is selected now."
             return control.key_label, step.instruction
         case "rebuild":
             return "enter", "Try again." if state.error else "Continue the lesson."

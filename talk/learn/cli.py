@@ -15,6 +15,7 @@ from tui.cli.parser import Commands, run_async
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:
+    from talk.learn.backends import LessonBackend
     from talk.learn.lesson import Lesson
     from talk.learn.menu import LessonMenu
     from tui.draw.themes import AppearanceOptions
@@ -45,6 +46,11 @@ def add(commands: Commands) -> None:
         metavar="FILE",
         help="Write the lessons as one offline web page (.html) that replays the cluster at each step",
     )
+    add(
+        "--sim",
+        action="store_true",
+        help="Take the lessons on simulated nodes instead of real processes",
+    )
     add("--real", action="store_true", help="Use real nodes for --check or --export")
     add_appearance_options(parser)
 
@@ -55,6 +61,8 @@ def learn(args: argparse.Namespace) -> int:
     for lesson in selected:
         for warning in lesson.deck.warnings:
             warn(str(warning))
+    if args.real and args.sim:
+        raise CommandError("--real cannot be used with --sim.", EXIT_USAGE)
     if args.check:
         return run_async(_check_lessons(selected, real_processes=args.real))
     if args.export is not None:
@@ -68,7 +76,9 @@ def learn(args: argparse.Namespace) -> int:
         raise CommandError(message, EXIT_USAGE)
     appearance = appearance_from_args(args)
     menu = create_menu(lessons)
-    return run_tutorial(appearance, lambda: _run_demo(appearance, menu), lessons, chosen, menu)
+    return run_tutorial(
+        appearance, lambda: _run_demo(appearance, menu), lessons, chosen, menu, simulated=args.sim
+    )
 
 
 def create_menu(lessons: tuple[Lesson, ...] = ()) -> LessonMenu:
@@ -85,15 +95,19 @@ def run_tutorial(
     lessons: tuple[Lesson, ...] = (),
     first: Lesson | None = None,
     menu: LessonMenu | None = None,
+    *,
+    simulated: bool = False,
 ) -> int:
     """Alternate between the tutorial and the demo until the user quits. Return the exit status.
     `menu` is the list in which the demo lets the user choose the next lesson.
     """
-    from talk.learn.app import run_lessons
+    from talk.learn.live import run_lessons
     from tui.dashboard.app import SWITCH
 
     lessons = lessons or _find_lessons("")[0]
-    while (status := run_async(run_lessons(lessons, first, appearance, SEED))) == SWITCH:
+    while (
+        status := run_async(run_lessons(lessons, first, appearance, SEED, simulated=simulated))
+    ) == SWITCH:
         if menu is not None:
             menu.completed.reload()
             menu.highlight_unfinished()
@@ -147,17 +161,26 @@ def _print_lesson_list(lessons: tuple[Lesson, ...]) -> int:
     completed, width = CompletedLessons().names, max(len(each.title) for each in lessons)
     for lesson in lessons:
         mark = "✓" if lesson.progress_id in completed else " "
-        say(f"{mark} {lesson.number}  {lesson.title:<{width}}  {lesson.terms}".rstrip())
+        say(
+            f"{mark} {lesson.number:>{len(str(len(lessons)))}}  {lesson.title:<{width}}  {lesson.terms}".rstrip()
+        )
     return EXIT_OK
 
 
+def _create_backend(lesson: Lesson, *, real_processes: bool) -> LessonBackend:
+    from talk.learn.backends import SimulatedLessonBackend
+    from talk.learn.live import LiveLessonBackend
+
+    is_real = real_processes and not lesson.needs_simulator
+    return LiveLessonBackend(SEED) if is_real else SimulatedLessonBackend(SEED)
+
+
 async def _check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
-    from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines, run_lesson
 
     passed = 0
     for lesson in lessons:
-        backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
+        backend = _create_backend(lesson, real_processes=real_processes)
         state = await run_lesson(lesson, backend)
         passed += has_passed(state)
         print_streaming_line("\n".join((*report_lines(state), "")))
@@ -167,7 +190,6 @@ async def _check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -
 
 def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
     from talk.cli_files import check_writable, write_output_file
-    from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
     from talk.learn.check import has_passed, report_lines
     from talk.learn.export import render_page
     from talk.learn.recorder import FrameRowStore, RecordedLesson, record_lesson
@@ -182,7 +204,7 @@ def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: 
         library, recorded = FrameRowStore(), list[RecordedLesson]()
         for lesson in lessons:
             print_streaming_line(f"Recording lesson {lesson.number}: {lesson.title}")
-            backend = LiveLessonBackend(SEED) if real_processes else SimulatedLessonBackend(SEED)
+            backend = _create_backend(lesson, real_processes=real_processes)
             recorded.append(await record_lesson(lesson, backend, library, SEED))
             if not has_passed(recorded[-1].state):
                 print_streaming_line("\n".join(report_lines(recorded[-1].state)))

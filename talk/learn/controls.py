@@ -37,7 +37,7 @@ def control_for_action(action: Act | None) -> UserControl:
             return UserControl("w", f"put {key} {value}", node)
         case "read", (key, node):
             return UserControl(f":get {key}", f"get {key}", node)
-        case (("partition" | "cut" | "heal") as verb, args):
+        case (("partition" | "cut" | "heal" | "quorum") as verb, args):
             command = " ".join(("split" if verb == "partition" else verb, *args))
             return UserControl(f":{command}", command)
         case _:

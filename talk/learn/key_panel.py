@@ -6,31 +6,56 @@ from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
-from tui.status.details.key_detail import compare_with_replicas, locate_key, value_text
+from tui.status.details.key_detail import (
+    compare_with_replicas,
+    format_context,
+    locate_key,
+    value_text,
+)
 from tui.status.state.coverage import common_ring, node_state
 from tui.status.state.masters import architecture_of, leaders
 from tui.view.key_inspection import KeyCopy
 
 
 def paint_key_panel(
-    frame: Frame, scene: Scene, box: Box, key: str, copies: tuple[KeyCopy, ...]
+    frame: Frame,
+    scene: Scene,
+    box: Box,
+    key: str,
+    copies: tuple[KeyCopy, ...],
+    *,
+    versions: bool = False,
 ) -> None:
+    """Draw one row per node. Without a key, a row has only the node's state. If `versions` is true,
+    a row has the key's version vector instead of the node's role.
+    """
     view = scene.view
     _, partition, replicas = locate_key(key, common_ring(view.nodes, scene.now))
     masterless, masters = architecture_of(view) == "masterless", leaders(view, scene.now)
-    status = (f"partition {partition}",) if masterless and partition >= 0 else ()
-    inner = paint_panel(frame, box, f"Who stores {key}?", tab="key", status=status)
+    status = (f"partition {partition}",) if key and masterless and partition >= 0 else ()
+    inner = paint_panel(
+        frame,
+        box,
+        f"Who stores {key}?" if key else "Nodes",
+        tab="key" if key else None,
+        status=status,
+    )
     by_node = {copy.node: copy for copy in copies}
     for y, name in zip(range(inner.y, inner.bottom), view.nodes, strict=False):
         state, copy = node_state(view, name, scene.now), by_node.get(name, KeyCopy(name, 0))
         frame.text(inner.x, y, state.glyph(scene.glyphs), state.role)
         frame.text(inner.x + 2, y, name, "title", bold=True)
         frame.hit(inner.x, y, 5, 1, name)
+        if not key:
+            frame.text(inner.x + 6, y, view.nodes[name].process, "muted")
+            continue
         role = (
             _replica_role_and_colour(copy, replicas)
             if masterless
             else ("master" * (name in masters), "crown")
         )
+        if versions:
+            role = fit(format_context(copy.held.context), 9) if copy.held else "", "accent"
         frame.text(inner.x + 6, y, *role)
         text, colour = _value_text_and_style(copy, copies)
         frame.text(inner.x + 16, y, fit(text, inner.width - 16), colour)

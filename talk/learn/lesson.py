@@ -29,14 +29,18 @@ from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
 from talk.deck.vocabulary import BEAM, MASTER, Verb
 from talk.stage.key_measures import LESSON_MEASURES
+from tui.commands import InvalidCommandError, parse_quorums
 
 BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 KEY_VERBS: Final = {
     "write": Verb("write", "KEY VALUE NODE", 3, 3, "write a key through a node"),
     "read": Verb("read", "KEY NODE", 2, 2, "read a key through a node"),
+    "quorum": Verb("quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"),
 }
 VIEWS: Final = ("cluster", "nodes", "ring", "matrix", "sequence", "events", "overlay")
 """The kinds of `live` block that a lesson can show."""
+PANELS: Final = ("address", "modulo", "scores", "ranking", "moves", "versions", "steps")
+"""The values of a view's `panel` option, which replaces its usual panel."""
 _CHECKBOXES: Final = {"[ ] ": False, "[x] ": True, "[X] ": True}
 _SUFFIXES: Final = (".md", ".markdown")
 _REPLICA_MEASURES: Final = ("copies", "stores")
@@ -113,10 +117,19 @@ class Lesson(Struct, frozen=True):
         return self.name if path.parent == BUNDLED else os.path.abspath(path)
 
     @property
+    def actions(self) -> tuple[Act, ...]:
+        steps = (step for slide in self.deck.slides for cue in slide.cues for step in cue.steps)
+        return tuple(step for step in steps if isinstance(step, Act))
+
+    @property
+    def needs_simulator(self) -> bool:
+        """Whether the lesson controls single messages, which real nodes don't allow."""
+        return any(action.verb in ("step", "deliver", "drop", "hold") for action in self.actions)
+
+    @property
     def keys(self) -> frozenset[str]:
         """The keys that the lesson reads or writes."""
-        steps = (step for slide in self.deck.slides for cue in slide.cues for step in cue.steps)
-        return frozenset(s.args[0] for s in steps if isinstance(s, Act) and s.verb in KEY_VERBS)
+        return frozenset(act.args[0] for act in self.actions if act.verb in ("write", "read"))
 
 
 def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
@@ -188,12 +201,24 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
         for step in cue.steps:
             if isinstance(step, Hold) or (isinstance(step, Act) and step.verb in ("play", BEAM)):
                 reject(step.line, "a lesson cannot use `hold`, `play` or `beam`")
-    for view in diagrams_of(slide):
-        if view.kind not in VIEWS:
-            reject(view.line, f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}")
+    _check_views(slide)
     for claim in slide.claims:
         if not slide.cues or not claim.alias or claim.pair:
             reject(claim.line, "a claim needs a cue in its step, and must name it or use `at end`")
+
+
+def _check_views(slide: Slide) -> None:
+    for view in diagrams_of(slide):
+        if view.kind not in VIEWS:
+            raise DeckError(
+                slide.path,
+                view.line,
+                f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}",
+            )
+        if view.options.get("panel", PANELS[0]) not in PANELS:
+            raise DeckError(
+                slide.path, view.line, f"unknown panel; use one of: {', '.join(PANELS)}"
+            )
 
 
 def _check_key_operations(slide: Slide, followed_key: str) -> None:
@@ -206,6 +231,11 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
     for step in steps:
         if isinstance(step, Act) and step.verb in KEY_VERBS and step.args[-1] == MASTER:
             raise DeckError(slide.path, step.line, f"{step.verb} needs a node name, such as n1")
+        if isinstance(step, Act) and step.verb == "quorum":
+            try:
+                parse_quorums(" ".join(step.args))
+            except InvalidCommandError as error:
+                raise DeckError(slide.path, step.line, str(error)) from None
     waits = (step for step in steps if isinstance(step, Wait))
     for condition in (*waits, *slide.claims):
         predicate = condition.predicate

@@ -11,6 +11,7 @@ from talk.learn.progress import CompletedLessons
 from talk.learn.screen import FooterKey, dim_frame, paint_lesson_footer
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_badge
+from tui.keys import PROGRAM
 from tui.names import TAB_DIGITS, Action
 from tui.scene import Scene
 from tui.screens.panels.wrapping import wrap
@@ -18,13 +19,16 @@ from tui.screens.sheets.sheet import centered_box
 from tui.view.text_width import text_width
 
 INTRODUCTION: Final = (
-    "In each lesson you predict what will happen, break a real cluster, and see if you were right."
+    "In each lesson you predict what will happen, break a cluster, and see if you were right."
+)
+FINISHED: Final = (
+    f"You have finished. To experiment on your own, run `{PROGRAM} sim` and press d for step mode."
 )
 LESSON_TARGET: Final = "lesson/"
 """Prefix of the click target of a lesson, which is followed by the lesson's index."""
 _WIDTH: Final = 102
-_DIGITS: Final[dict[str, int]] = {tab: int(digit) or 10 for tab, digit in TAB_DIGITS.items()}
-"""The digit of each tab's key, which selects a lesson in the list."""
+DIGITS: Final[dict[str, int]] = {tab: int(digit) or 10 for tab, digit in TAB_DIGITS.items()}
+"""The digit of each tab's key, which selects a lesson in the list or answers a question."""
 
 
 class LessonMenu:
@@ -50,7 +54,7 @@ class LessonMenu:
         if action in ("next_node", "previous_node"):
             step = 1 if action == "next_node" else -1
             self.highlighted = (self.highlighted + step) % len(self.lessons)
-        elif (digit := _DIGITS.get(action)) is not None and digit <= len(self.lessons):
+        elif (digit := DIGITS.get(action)) is not None and digit <= len(self.lessons):
             self.highlighted = digit - 1
 
     def handle_click(self, target: object) -> bool:
@@ -90,7 +94,12 @@ def paint_menu(
     inner = paint_popup_border(
         sheet, "Lessons", "The road to a masterless system", "about 5 minutes each"
     )
-    introduction = wrap(INTRODUCTION, max(1, inner.width)) if inner.height >= 14 else []
+    has_finished = all(lesson.progress_id in completed for lesson in lessons)
+    introduction = (
+        wrap(FINISHED if has_finished else INTRODUCTION, max(1, inner.width))
+        if inner.height >= 14
+        else []
+    )
     y = inner.y + (inner.height >= 2 * len(lessons) + 7)
     for line in introduction:
         sheet.text(inner.x, y, line)

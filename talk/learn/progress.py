@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -28,7 +29,11 @@ class CompletedLessons:
     If the file can't be read or written, lessons are remembered only until the tutorial exits.
     """
 
-    def __init__(self, path: Path | None = None) -> None:
+    def __init__(
+        self, path: Path | None = None, on_saved: Callable[[], None] = lambda: None
+    ) -> None:
+        """`on_saved` is called after the file was written, for a caller that must copy it elsewhere."""
+        self._on_saved = on_saved
         self._path = path or _default_path()
         self.names = self._read()
 
@@ -55,3 +60,4 @@ class CompletedLessons:
         with suppress(OSError, ValueError):
             self._path.parent.mkdir(parents=True, exist_ok=True)
             overwrite_text_file(self._path, "".join(f"{each}\n" for each in sorted(self.names)))
+            self._on_saved()

@@ -18,11 +18,12 @@ from cluster.values.members import NodeId
 from talk.deck.model import Act
 from talk.learn.controls import is_same_fault, is_same_operation
 from talk.learn.session import LessonSession
+from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
 from tui.view.model import ClusterView
 
 BUSY: Final = "the lesson is still working. Try again when it has finished"
-CHOOSE_FIRST: Final = "you haven't predicted the result yet. Choose with ↑ and ↓"
+CHOOSE_FIRST: Final = "you haven't predicted the result yet. Press the number of an answer"
 ALREADY_DONE: Final = "you have already done this step. Press enter to go forward"
 _POLL_S: Final = 0.05
 
@@ -48,11 +49,11 @@ class LessonUserActions:
             started = self._start_cue(session, lambda act: is_same_operation(act, operation))
         except _RejectedError as error:
             return replace(operation, outcome="failed", detail=error.reason)
-        state, sent = session.state, session.backend.operations
+        state = session.state
         if started:
-            while state.phase == "running" and not sent:  # noqa: ASYNC110
+            while state.phase == "running" and not session.operations:  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
-            return sent[0] if sent else replace(operation, outcome="failed", detail=BUSY)
+            return next(iter(session.operations), operation)
         act = state.step.action if state.is_awaiting_user and not state.detour else None
         if act and (act.verb, act.args[:1], operation.kind) == ("write", (operation.key,), "put"):
             return replace(
@@ -62,6 +63,12 @@ class LessonUserActions:
         if operation.kind == "put" and operation.key in state.lesson.keys:
             state.record_unplanned_change(describe_operation(result))
         return result
+
+    async def read_replicas(self, key: str, nodes: tuple[NodeId, ...]) -> tuple[KeyCopy, ...]:
+        """Return the rows of the Keys tab. A quorum read could repair what a lesson wants to show."""
+        session = self._session()
+        copies = await session.backend.copies(key) if session is not None else ()
+        return tuple(copy for copy in copies if copy.node in nodes)
 
     async def stop(self) -> None:
         """Do nothing, because the app stops the session."""

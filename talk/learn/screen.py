@@ -16,6 +16,11 @@ from msgspec.structs import replace
 from cluster.experiments.overlay.traces import BroadcastTrace
 from talk.deck.model import Diagram
 from talk.learn.card import full_card_height, paint_card
+from talk.learn.hashing_panels import (
+    WIDE_PANELS,
+    paint_address_panel,
+    paint_hashing_panel,
+)
 from talk.learn.key_panel import paint_key_panel
 from talk.learn.state import LessonState
 from talk.pictures.overlay import BROADCAST_PLAYBACK_US, PAUSE_US
@@ -47,6 +52,7 @@ _SIDE_BY_SIDE_WIDTH: Final = 76
 _CARD_ROWS: Final = 10
 _SHEET_WIDTH: Final = 100
 _MESSAGES_ROWS: Final = 10
+_WIDE_PANEL_ROWS: Final = 17
 _RECOVERY_ROWS: Final = 5
 _PANEL_ROWS: Final = {"ring": 11, "matrix": 14, "sequence": 14}
 """The heights of the panels that need more than one row per node."""
@@ -96,10 +102,10 @@ def paint_lesson(
     elif (
         body.width >= _LARGE.width
         and body.height >= _LARGE.height
-        and picture.view.kind != "overlay"
+        and not _fills_width(picture.view)
     ):
         rows = panel_rows(scene, picture.view)
-        if picture.view.kind not in _PANEL_ROWS:
+        if picture.view.options.get("with") == "stages":
             body, recovery = body.split_bottom(_RECOVERY_ROWS)
             paint_recovery_panel(frame, quiet, recovery)
         ring, column = body.split_left(min(2 * body.height + 4, body.width * 49 // 100))
@@ -107,11 +113,18 @@ def paint_lesson(
         paint_cluster_panel(frame, quiet, ring)
         _paint_step_panel(frame, quiet, panel, picture)
     else:
-        top, card = body.split_bottom(min(_CARD_ROWS + (body.height >= 24), body.height - 3))
+        rows = _CARD_ROWS + (body.height >= 24)
+        if picture.view.options.get("panel") in WIDE_PANELS:
+            rows = max(rows, body.height - _WIDE_PANEL_ROWS)
+        top, card = body.split_bottom(min(rows, body.height - 3))
         paint_step_diagram(frame, quiet, top, picture)
     paint_chrome(frame, scene, "home")
     typed = scene.typing.text if scene.typing is not None else ""
-    return frame, paint_card(frame, card, state, page, activity, typed)
+    return frame, paint_card(frame, card, state, page, activity, typed, scene.selected)
+
+
+def _fills_width(diagram: Diagram) -> bool:
+    return diagram.kind == "overlay" or diagram.options.get("panel") in (*WIDE_PANELS, "steps")
 
 
 def panel_rows(scene: Scene, diagram: Diagram) -> int:
@@ -126,6 +139,9 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
         inner = paint_panel(frame, box, "1,000 simulated peers")
         diagram = render_diagram(picture.view, scene, picture.playing, inner.width, inner.height)
         frame.paste(diagram, inner.x, inner.y)
+        return
+    if (panel_name := picture.view.options.get("panel", "")) in WIDE_PANELS:
+        paint_hashing_panel(frame, scene, box, panel_name, picture.view.options)
         return
     if box.width >= _SIDE_BY_SIDE_WIDTH:
         ring, panel = box.split_left(min(box.width * 19 // 40, 2 * box.height + 14))
@@ -143,8 +159,11 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
 def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram) -> None:
     key = picture.view.options.get("key", "")
     match picture.view.kind:
-        case "cluster" if key:
-            paint_key_panel(frame, scene, box, key, picture.copies.get(key, ()))
+        case "cluster":
+            versions = picture.view.options.get("panel") == "versions"
+            paint_key_panel(frame, scene, box, key, picture.copies.get(key, ()), versions=versions)
+        case "ring" if picture.view.options.get("panel") == "address":
+            paint_address_panel(frame, scene, box, picture.view.options)
         case "ring":
             paint_lookup_panel(frame, scene, box, highlighted_location(scene))
         case "matrix":

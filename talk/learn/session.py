@@ -17,8 +17,10 @@ from talk.learn.state import LessonState, StepOutcome
 from talk.stage.claims import describe_predicate
 from talk.stage.evidence import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
+from tui.status.details.stale_reads import annotate_operation
 from tui.status.state.agreement import live_observers
 from tui.view.key_inspection import KeyCopy
+from tui.view.key_operation import KeyOperation, Quorums
 
 TICK_US: Final = 100 * MS
 POLL_US: Final = 400 * MS
@@ -69,7 +71,14 @@ class LessonSession:
         self.is_starting = True
         """Whether the cluster is starting, or is still transferring its initial partitions."""
         self._settle_by: int | None = None
+        self._first_operation = self._annotated = 0
+        """Indexes into the backend's operations: where the step began, and the first new one."""
         self._enter_step(0)
+
+    @property
+    def operations(self) -> tuple[KeyOperation, ...]:
+        """The reads and writes that have finished during the current step's action."""
+        return tuple(self.backend.operations[self._first_operation :])
 
     @property
     def activity_text(self) -> str:
@@ -93,6 +102,7 @@ class LessonSession:
             self._rebuild_cluster()
         elif state.next_action == "act":
             state.begin_action()
+            self._first_operation = len(self.backend.operations)
             self.performance.step_forward()
         elif state.go_to_next_page():
             previous = state.outcomes.get(state.current - 1, StepOutcome())
@@ -104,16 +114,19 @@ class LessonSession:
     def _rebuild_cluster(self) -> None:
         self.state.begin_rebuild()
         self.is_starting, self._settle_by = True, None
+        self.backend.operations.clear()
+        self.backend.quorums = Quorums()
         self._enter_step(0)
 
     def _enter_step(self, index: int) -> None:
-        self.backend.operations.clear()
+        self._first_operation = len(self.backend.operations)
         self.performance.go_to_slide(index)
 
     def tick(self) -> None:
         performance, state = self.performance, self.state
+        self._mark_stale_reads()
         if performance.slide_claims is not None:
-            keys = KeyEvidence(tuple(self.backend.operations), self.copies)
+            keys = KeyEvidence(self.operations, self.copies)
             performance.slide_claims.observe_keys(keys)
         performance.tick()
         if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
@@ -126,6 +139,12 @@ class LessonSession:
             self._continue_rebuild()
         elif state.phase == "running" and (outcome := self._current_step_outcome()) is not None:
             state.end_action(outcome)
+
+    def _mark_stale_reads(self) -> None:
+        log = self.backend.operations
+        for index in range(self._annotated, len(log)):
+            log[index] = annotate_operation(log[index], log[:index], self.performance.view)
+        self._annotated = len(log)
 
     def _detect_node_exits(self) -> None:
         """Record an unplanned change if a node's process exits between the lesson's actions.
@@ -186,7 +205,7 @@ class LessonSession:
         error = run.message if run.state == "failed" else ""
         if error and isinstance(run.step, Wait):
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
-        return StepOutcome(judgements, tuple(self.backend.operations), error)
+        return StepOutcome(judgements, self.operations, error)
 
     def _poll_key_replicas(self) -> None:
         index = self.performance.director.place if self.state.phase != "ready" else self.state.shown

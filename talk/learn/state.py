@@ -92,6 +92,10 @@ class LessonState:
             before = self.choices.get(self.shown, -1 if direction > 0 else 0)
             self.choices[self.shown] = (before + direction) % len(self.step.choices)
 
+    @property
+    def has_open_question(self) -> bool:
+        return self.is_awaiting_user and bool(self.step.choices) and not self.detour
+
     def go_to_next_page(self) -> bool:
         """Go to the next page, unless the lesson is waiting for something else to happen first.
 

@@ -122,7 +122,8 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
         case "pending":
             return f"{'Writing' if writing else 'Reading'} {key} {via}…"
         case "failed":
-            return f"{noun} of {key} {via} failed: {operation.detail}"
+            reason = operation.detail.removeprefix("not read: ").removeprefix("not written: ")
+            return f"{noun} of {key} {via} failed: {reason}"
         case "unknown":
             return f"Outcome unknown: the write of {key} {via} might still be applied ({operation.detail})"
         case "absent":

@@ -22,7 +22,12 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
         await reader.press("enter")
         await reader.press("k")
         assert reader.state.next_action == "choose"
-        await reader.press("down", "k")
+        await reader.press("right")
+        assert "Select n3 again" not in reader.screen  # The question comes first.
+        await reader.press("2", "3", "1")
+        assert (reader.state.choices[1], reader.app.state.selection.screen) == (0, "home")
+        assert "Select n3 again" in reader.screen
+        await reader.press("enter", "k")
         assert reader.state.outcomes[1].is_as_expected
         assert "Two replicas are left." in reader.screen
         for width, height in ((40, 12), (60, 20), (100, 30), (120, 36), (200, 55)):

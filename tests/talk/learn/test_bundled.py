@@ -7,11 +7,12 @@ import pytest
 from cluster.config import SECOND
 from cluster.values.members import NodeId
 from talk.deck.model import line_text
-from talk.learn.backends import LiveLessonBackend, SimulatedLessonBackend
+from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.card import paginate
 from talk.learn.card_text import card_sections, outcome_paragraphs
 from talk.learn.check import has_passed, report_lines, run_lesson
 from talk.learn.lesson import Lesson, manual_page_name, open_lessons, read_lesson
+from talk.learn.live import LiveLessonBackend
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState, StepOutcome
 from tests.talk.learn.support import short_lesson
@@ -51,7 +52,7 @@ async def test_lesson_passes_in_the_simulator_and_fits_80_columns(lesson: Lesson
 
 @EACH_LESSON
 def test_lesson_has_a_question_and_ends_with_elixir_and_a_concept_page(lesson: Lesson) -> None:
-    assert 5 <= len(lesson.steps) <= 7
+    assert 5 <= len(lesson.steps) <= 9
     assert not lesson.deck.warnings
     assert any(step.choices and step.cue for step in lesson.steps)
     recap = lesson.steps[-1].text

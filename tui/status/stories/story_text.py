@@ -143,8 +143,9 @@ def trace_title(story: Story) -> str:
     """Return the title of a trace, such as "put cat"."""
     match story.subject:
         case "accusation":
-            is_dead = MemberState.DEAD in reported_member_states(story)
-            return f"{'failure' if is_dead else 'suspicion'} of {story.about}"
+            states = reported_member_states(story)
+            stage = "suspicion" if MemberState.SUSPECT in states else "probe"
+            return f"{'failure' if MemberState.DEAD in states else stage} of {story.about}"
         case "exchange":
             return labels_for_message_kind(story.arrows[0].kind).topic.lower()
         case "operation":

@@ -1,0 +1,121 @@
+"""The panels that explain consistent hashing: a key's address, the scores, and what a join moves.
+
+The owners in these panels come from the ring that the nodes report. The option `before=5` compares
+that ring with the one that its first five members would compute.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+from cluster.config import RingConfig
+from cluster.store.ring import build_ring, key_hash, partition_of, score_percent
+from cluster.values.members import NodeId
+from cluster.values.snapshot import RingTable
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, fit, paint_panel
+from tui.scene import Scene, node_colour_index
+from tui.status.state.coverage import common_ring
+
+WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
+"""The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
+_LABEL_WIDTH: Final = 11
+Owners = Sequence[Sequence[NodeId]]
+"""The replicas of each partition, in order of preference."""
+
+
+def paint_address_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[str, str]) -> None:
+    """Draw the hash and the partition of the view's key, below those of the key `beside`."""
+    inner = paint_panel(frame, box, "From key to partition")
+    if (ring := common_ring(scene.view.nodes, scene.now)) is None or inner.height < 3:
+        return
+    frame.text(
+        inner.x, inner.y, fit("key    hash        position  partition", inner.width), "muted"
+    )
+    for y, key in enumerate(filter(None, (options.get("beside"), options.get("key"))), inner.y + 1):
+        number, partition = key_hash(key.encode()), partition_of(key.encode(), ring.partitions)
+        text = f"{key:<6} {number:>10}  {number / 2**32:>8.0%}  {partition:>9}"
+        frame.text(inner.x, y, fit(text, inner.width), "title")
+
+
+def paint_hashing_panel(
+    frame: Frame, scene: Scene, box: Box, name: str, options: Mapping[str, str]
+) -> None:
+    """Draw one of the `WIDE_PANELS`."""
+    if (ring := common_ring(scene.view.nodes, scene.now)) is None:
+        return
+    count = int(text) if (text := options.get("before", "")).isdecimal() else 0
+    members = ring.members[: count or None]
+    before = build_ring(members, ring.partitions, ring.replicas, RingConfig().load_slack).owners
+    after = [[ring.members[index] for index in owners] for owners in ring.owners]
+    sheet = Frame(box.width, box.height)
+    if name in ("scores", "ranking"):
+        key = options.get("key", "")
+        _paint_scores(sheet, ring, key, before, after if name == "ranking" else ())
+    else:
+        title = "Which node has each partition?"
+        inner = paint_panel(sheet, Box(0, 0, *box[2:]), title, status=("one column = 1 partition",))
+        sizes = len(members), max(len(members) + 1, len(ring.members))
+        modulo = [[[NodeId(f"n{p % n + 1}")] for p in range(ring.partitions)] for n in sizes]
+        _paint_moves(sheet, scene, inner, "hash mod n", sizes, *modulo)
+        if name == "moves":
+            lower = inner.split_top(5 + (inner.height > 10))[1]
+            _paint_moves(sheet, scene, lower, "highest score", sizes, before, after)
+    frame.paste(sheet, box.x, box.y)
+
+
+def _paint_moves(
+    frame: Frame, scene: Scene, box: Box, rule: str, sizes: tuple[int, int], *tables: Owners
+) -> None:
+    """Draw the first replica of each partition before and after a join, and mark the changes."""
+    if box.height < 4:
+        return
+    old, new = ([owners[0] for owners in table] for table in tables)
+    moved = [a != b for a, b in zip(old, new, strict=True)]
+    joined = set(new) - set(old)
+    needed = sum(name in joined for name in new)
+    x = frame.text(box.x, box.y, f"{rule}: ", "title", bold=True)
+    summary = f"{sum(moved)} of {len(moved)} move, {needed} of them to the new node"
+    frame.text(x, box.y, fit(summary, box.right - x), "warn")
+    left, shown = box.x + _LABEL_WIDTH, max(0, box.width - _LABEL_WIDTH)
+    for y, size, names in zip((box.y + 1, box.y + 2), sizes, (old, new), strict=True):
+        frame.text(box.x, y, f"{size} nodes", "muted")
+        for x, name in enumerate(names[:shown], left):
+            frame.text(x, y, name[-1], f"owner{node_colour_index(scene.view, name)}")
+    frame.text(box.x, box.y + 3, "moved", "muted")
+    frame.text(left, box.y + 3, "".join("▲" if each else " " for each in moved[:shown]), "warn")
+
+
+def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after: Owners) -> None:
+    """Draw each node's score for the key's partition and the following ones. The replicas in `after`
+    are marked, unless it is empty.
+    """
+    marks = [("[ ]", "good"), (" replica  ", "muted"), ("( )", "warn"), (" node is full", "muted")]
+    box = Box(0, 0, frame.width, frame.height)
+    subtitle = "score = hash(partition, node)"
+    inner = paint_panel(frame, box, "Scores", subtitle=subtitle, legend=[marks] if after else ())
+    left = inner.x + _LABEL_WIDTH
+    frame.text(inner.x, inner.y, "partition", "muted")
+    header = "".join(f" {name:<5}" for name in ring.members)
+    frame.text(left, inner.y, fit(header, inner.right - left), "title", bold=True)
+    first = partition_of(key.encode(), ring.partitions)
+    for row, y in enumerate(range(inner.y + 1, inner.bottom)):
+        partition = (first + row) % ring.partitions
+        label = fit(f"{partition:>2} {'' if row else key}", _LABEL_WIDTH - 1)
+        frame.text(inner.x, y, label, "muted" if row else "accent")
+        scores = {name: score_percent(partition, name) for name in ring.members}
+        owners = after[partition] if after else ()
+        lowest = min((scores[name] for name in owners), default=100)
+        x = left
+        for name, score in list(scores.items())[: max(0, inner.right - left) // 6]:
+            if name in owners:
+                x = frame.text(x, y, f"[{score:>2}]  ", "good", bold=True)
+            elif score > lowest:
+                x = frame.text(x, y, f"({score:>2})  ", "warn")
+            else:
+                x = frame.text(x, y, f" {score:>2}   ", "muted" if after else "")
+        gained = [name for name in owners if name not in before[partition]]
+        lost = [name for name in before[partition] if name not in owners]
+        moves = ", ".join(f"{a} → {b}" for a, b in zip(lost, gained, strict=False))
+        frame.text(x + 1, y, fit(moves and f"moved {moves}", max(0, inner.right - x - 1)), "warn")

@@ -1,0 +1,112 @@
+"""The parts of the tutorial that need an operating system: real nodes, and the terminal's signals."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.config import ProfileName
+from cluster.lab.lab_facts import LabError
+from cluster.values.faults import FaultOrder
+from cluster.values.members import NodeId
+from talk.deck.model import Act, ClusterSpec
+from talk.learn.app import TutorialApp
+from talk.learn.backends import NO_CLUSTER, LessonBackend, PacedLessonBackend, perform_key_action
+from talk.learn.lesson import KEY_VERBS, Lesson
+from talk.learn.progress import CompletedLessons
+from talk.stage.backend import ActResult, Progress
+from talk.stage.live import LiveBackend
+from tui.app import ignore_ctrl_z, leave_on_signal
+from tui.dashboard.app import SWITCH
+from tui.dashboard.key_inspector import read_replica
+from tui.draw.themes import AppearanceOptions
+from tui.sources.http_keys import HttpKeyStore
+from tui.view.key_inspection import KeyCopy
+from tui.view.key_operation import KeyOperation, Quorums
+from tui.view.model import ClusterView, NodeView
+
+
+class LiveLessonBackend(LiveBackend):
+    profile: ProfileName = "lesson"
+
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed)
+        self.operations: list[KeyOperation] = []
+        self.quorums = Quorums()
+
+    async def _start_cluster(self, spec: ClusterSpec) -> None:
+        await super()._start_cluster(spec)
+        if not spec.answers_per_s and (demo := self._demo) is not None:
+            # A demo always starts its workload, whose writes would be replayed instead of probes.
+            await self._wait_for_writes(demo, 1)
+            await demo.workload.pause()
+
+    async def perform(self, act: Act, progress: Progress) -> ActResult:
+        if act.verb in KEY_VERBS:
+            return await perform_key_action(self, act)
+        return await super().perform(act, progress)
+
+    async def send(self, operation: KeyOperation) -> KeyOperation:
+        name = operation.node
+        address = self._demo.http_addresses_by_node().get(name) if self._demo else None
+        if address is None:
+            result = replace(operation, outcome="failed", detail=f"{name} is not running")
+        else:
+            view = ClusterView(nodes={name: NodeView(name, window=address)})
+            result = await HttpKeyStore().perform(operation, view)
+        self.operations.append(result)
+        return result
+
+    async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
+        if self._demo is None:
+            raise LabError(NO_CLUSTER)
+        return await self._demo.inject(fault, *nodes)
+
+    async def copies(self, key: str) -> tuple[KeyCopy, ...]:
+        if (demo := self._demo) is None:
+            return ()
+        addresses = demo.http_addresses_by_node()
+
+        async def query(name: NodeId) -> KeyCopy:
+            if not demo.lab.is_running(name) or name not in addresses:
+                return KeyCopy(name, 0, error="not running")
+            return await read_replica(name, addresses[name], key)
+
+        return tuple(await asyncio.gather(*map(query, demo.names())))
+
+    def exited_nodes(self) -> frozenset[NodeId]:
+        if (demo := self._demo) is None:
+            return frozenset()
+        return frozenset(name for name in demo.names() if not demo.lab.is_running(name))
+
+
+async def run_lessons(
+    lessons: Sequence[Lesson],
+    first: Lesson | None,
+    appearance: AppearanceOptions,
+    seed: int,
+    *,
+    simulated: bool = False,
+) -> int:
+    """Run the tutorial in the terminal, on real or simulated nodes, and return the exit status.
+
+    Return `SWITCH` if the user switched to the demo.
+    """
+    for name in ("COLUMNS", "LINES"):  # These variables would override the terminal's size.
+        os.environ.pop(name, None)
+
+    def new_backend() -> LessonBackend:
+        return PacedLessonBackend(seed) if simulated else LiveLessonBackend(seed)
+
+    app = TutorialApp(lessons, first, new_backend, CompletedLessons(), appearance)
+    leave_on_signal(app.leave)
+    try:
+        status = await app.run_async()
+    finally:
+        ignore_ctrl_z()
+    if app.failure is not None:
+        raise app.failure
+    return SWITCH if app.switching else status or app.return_code or 0
