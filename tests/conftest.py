@@ -6,6 +6,7 @@
 
 from __future__ import annotations
 
+import gc
 import signal
 
 import pytest
@@ -24,6 +25,10 @@ SHARED_SCENARIOS = (
 
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)
+
+# With the default thresholds, garbage collection takes a fifth of the CPU time, because each full
+# collection visits all collected tests and all cached scenarios.
+gc.set_threshold(20_000, 20, 20)
 
 # A shell starts background jobs with SIGINT ignored, and child processes inherit that setting.
 # Restore the handler, so that tests can interrupt the programs that they start.

@@ -200,12 +200,13 @@ def imported_modules(source: bytes) -> set[str]:
 
 @pytest.mark.parametrize("python", PYTHONS)
 def test_installed_command_behaves_as_the_readme_describes(
-    python: str, wheel: Path, tmp_path: Path
+    python: str, wheel: Path, installed: Path, tmp_path: Path
 ) -> None:
-    found = interpreter(python)
-    if not found:
-        pytest.skip(f"no {python} here")
-    does_what_the_readme_says(install(found, wheel, tmp_path / "environment"), tmp_path / "empty")
+    if python != f"python{sysconfig.get_python_version()}":
+        if not (found := interpreter(python)):
+            pytest.skip(f"no {python} here")
+        installed = install(found, wheel, tmp_path / "environment")
+    does_what_the_readme_says(installed, tmp_path / "empty")
 
 
 def does_what_the_readme_says(bin_: Path, empty: Path) -> None:

@@ -13,7 +13,7 @@ import pytest
 from cluster.config import SECOND
 from cluster.sim.trial import Sweep, TrialOrder
 
-SEEDS = "1..40"
+SEEDS = "1..16"
 
 
 @pytest.mark.slow

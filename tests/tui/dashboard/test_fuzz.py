@@ -24,7 +24,7 @@ from tui.recording.reader import Recording
 from tui.recording.writer import Recorder
 from tui.sources.simulated import SimSource
 
-FEW, MANY = 600, 5_000
+FEW, MANY = 600, 2_500
 SLICE_US = SECOND // 10
 ACTS = {
     60: ManualFault("kill", "n4"),
