@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
+from cluster.values.steps import StepMessage
 from tui.keys import (
     BY_ACTION,
     controls_simulation,
@@ -20,6 +21,7 @@ from tui.keys import (
 from tui.names import Action, ScreenName
 from tui.scene import Scene
 from tui.status.state.system import engine_info, reports
+from tui.view.stepping import StepView
 
 
 class FooterAction(NamedTuple):
@@ -77,6 +79,13 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
                 found.append(FooterAction(key.key_label, labels, actions, rank, trailing))
         return found
 
+    if scene.stepping is not None and screen == "flow" and not scene.frozen:
+        return [
+            *_step_mode_actions(scene.stepping),
+            *available({"write": 2, "kill": 2, "start": 3}),
+            FooterAction("←→", ("node",), ("left", "right"), 3),
+            *available(_TRAILING | {"explain": 5, "tutorial": 5}, trailing=True),
+        ]
     urgent: dict[Action, int] = {"live": 0, "freeze": 0} if scene.frozen else {}
     if has_cut_links(scene.view):
         urgent["undo"] = 0
@@ -89,6 +98,18 @@ def footer_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
         *available(useful),
         *available(_TRAILING, trailing=True),
     ]
+
+
+def _step_mode_actions(steps: StepView) -> list[FooterAction]:
+    is_message = isinstance(steps.choice, StepMessage)
+    offered: list[tuple[object, str, tuple[str, ...], Action]] = [
+        (steps.choice, "enter", ("deliver",) if is_message else ("fire",), "node"),
+        (is_message, "x", ("drop",), "drop"),
+        (is_message, "h", ("hold",), "hold"),
+        (steps.state.steps, "bksp", ("undo step", "undo"), "return"),
+        (True, "space", ("run",), "freeze"),
+    ]
+    return [FooterAction(cap, labels, (action,), 0) for on, cap, labels, action in offered if on]
 
 
 def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
@@ -124,7 +145,7 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
         scaled: dict[Action, int] = (
             {"turn": 3, "gossip": 3} if scene.story_selection.true_scale else {}
         )
-        return {"freeze": 4, "write": 2, "zoom": 3, **scaled, "replay": 5, **time}
+        return {"step_mode": 1, "freeze": 4, "write": 2, "zoom": 3, **scaled, "replay": 5, **time}
     if screen == "key" and engine_info(scene.view) is not None:
         return {"find": 1, "replay": 6, **time}
     if screen == "key":
@@ -148,7 +169,7 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
         ranks["add"] = 6 if selected else 4
     if selected:
         ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}
-    ranks |= {"undo": 6, **time}
+    ranks |= {"step_mode": 3, "undo": 6, **time}
     if controls_simulation(scene) or not scene.can_inject_faults:
         ranks |= {"freeze": 3 if controls_simulation(scene) else 5, "rewind": 6, "filter": 7}
     if screen in ("events", "rooms"):

@@ -195,6 +195,15 @@ class Disk:
         """Whether any writes are waiting for the next commit."""
         return bool(self._queued)
 
+    def is_writing(self, keys: list[bytes]) -> bool:
+        """Return whether a commit is outstanding for one of these keys, or for a caller that only
+        waits for earlier writes.
+        """
+        return any(
+            not persist.writes or any(getattr(w, "key", None) in keys for w in persist.writes)
+            for persist in (*self._committing, *self._queued)
+        )
+
     def _make_durable(self, persist: Persist) -> None:
         self.commits += 1
         self.durable.apply(persist.writes)

@@ -204,6 +204,10 @@ ResponseCallback = Callable[[Response | None], None]
 PersistWatcher = Callable[[Host, Persist], None]
 HandOverWatcher = Callable[[Host, DeliverToListeners], None]
 PacketWatcher = Callable[[Host, Packet], None]
+Interceptor = Callable[[Host, int, Received, bool], Action]
+"""Receives a travelling packet as (receiver, boot number, packet, whether it is a datagram), and
+returns the action to run instead of its delivery.
+"""
 _Event = tuple[int, int, Action | None, Host | None, int, Received | None, TimerKey | None, int]
 """An entry in the event heap: (due, order, action, host, boot, packet, timer, local deadline).
 
@@ -240,6 +244,7 @@ class World:
         """The running hash after every thousand inputs, which is used to compare two runs."""
         self.journal: list[str] | None = None
         """A text log of every input, or None if logging is disabled."""
+        self.interceptor: Interceptor | None = None
         self._heap: list[_Event] = []
         self._order = 0
         self._by_address: dict[str, Host] = {}
@@ -457,16 +462,16 @@ class World:
             elif host is None or host.boots != boot or host.node is None:
                 pass  # The event belongs to a process that has exited.
             elif packet is not None:
-                self.delivered += 1
-                if host.clogged or host.paused:
-                    self._buffer_input(host, packet, datagram=due == DATAGRAM)
-                else:
-                    self._deliver_input(host, packet)
+                self.receive(host, packet, datagram=due == DATAGRAM)
             elif timer is not None:
                 self._on_timer_due(host, timer, due)
             else:
                 self._finish_disk_commit(host)
         return True
+
+    def has_due_events(self) -> bool:
+        """Return whether any event is due at the current time."""
+        return bool(self._heap) and self._heap[0][0] <= self.now
 
     def _on_timer_due(self, host: Host, timer: TimerKey, due: int) -> None:
         if host.timers.get(timer) != due or host.paused:
@@ -620,8 +625,7 @@ class World:
                 return
             due = self.network.tcp_arrival_time(host.name, target.name, self.now)
             if due:
-                self._order += 1
-                heappush(self._heap, (due, self._order, None, target, target.boots, event, None, 0))
+                self._deliver_packet(target, event, due)
         elif not target.silent and self.can_communicate(host, target):
             boot = host.boots
             self.after(RESET_US, lambda: self._notify_refused(host, target, boot))
@@ -640,9 +644,29 @@ class World:
         self, target: Host, packet: Received, due: int, packet_flag: int = 0
     ) -> None:
         self._order += 1
-        heappush(
-            self._heap, (due, self._order, None, target, target.boots, packet, None, packet_flag)
-        )
+        event = (due, self._order, None, target, target.boots, packet, None, packet_flag)
+        heappush(self._heap, event if self.interceptor is None else self._intercept(event))
+
+    def receive(self, host: Host, packet: Received, *, datagram: bool) -> None:
+        """Pass a packet that has arrived to its host's node, or buffer it if the node can't read."""
+        self.delivered += 1
+        if host.clogged or host.paused:
+            self._buffer_input(host, packet, datagram=datagram)
+        else:
+            self._deliver_input(host, packet)
+
+    def intercept_packets(self, interceptor: Interceptor) -> None:
+        """Pass all packets to `interceptor` from now on, starting with those that are travelling."""
+        if self.interceptor is None:
+            self.interceptor = interceptor
+            self._heap[:] = [self._intercept(event) for event in sorted(self._heap)]
+
+    def _intercept(self, event: _Event) -> _Event:
+        due, order, _, host, boot, packet, _, flag = event
+        if self.interceptor is None or host is None or packet is None:
+            return event
+        action = self.interceptor(host, boot, packet, flag == DATAGRAM)
+        return (due, order, action, None, 0, None, None, 0)
 
     def send_as(self, name: str, to: str, body: Message) -> None:
         """Send a datagram that appears to come from the running node `name`."""

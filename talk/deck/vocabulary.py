@@ -14,6 +14,7 @@ from msgspec import Struct
 from cluster.config import ArchitectureName
 from cluster.values.faults import FaultArguments, supported_faults
 from cluster.values.rooms import Keep
+from cluster.values.steps import STEP_SYNTAX
 from talk.deck.model import Place
 
 
@@ -77,11 +78,19 @@ VERBS: Final[dict[str, Verb]] = {
         Verb("fill", "ROOM KEEP", 2, 2, "open another room and submit answers from 20 players"),
         Verb("count", "ROOM", 1, 1, "count the answers that remain in a room opened by fill"),
         Verb("crash", "ROOM", 1, 1, "crash a room's process"),
+        Verb("deliver", "FROM TO KIND", 0, 5, "deliver a held message (simulator only)"),
+        Verb("drop", "FROM TO KIND", 3, 5, "drop a held message, or the next one (simulator only)"),
+        Verb("hold", "FROM TO KIND", 3, 5, "hold the next such message (simulator only)"),
         Verb("undo", "", 0, 0, "undo all faults that were injected into the cluster"),
         Verb("play", "PAIR", 1, 1, "run both variants of a do/don't experiment in simulation"),
         Verb(BEAM, "ACT [OF]", 1, 2, f"act on the real BEAM nodes: {', '.join(BEAM_ACTS)}"),
     )
 }
+STEP_VERBS: Final[dict[str, Verb]] = {
+    name: Verb(name, STEP_SYNTAX[name][0], 0, 2, STEP_SYNTAX[name][1])
+    for name in ("step", "fire", "probe", "run")
+}
+"""The actions of step mode. They aren't in `VERBS`, because a talk's clock must keep running."""
 PLACES: Final[tuple[Place, ...]] = get_args(Place)
 ARCHITECTURES: Final[tuple[ArchitectureName, ...]] = get_args(ArchitectureName)
 KEEPS: Final[dict[str, Keep]] = {keep: keep for keep in get_args(Keep)}

@@ -33,6 +33,7 @@ from cluster.facts import (
     WritesDiscarded,
 )
 from cluster.values.members import MemberState, NodeId
+from cluster.values.steps import StepState
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation
 from tui.view.model import ClusterView
@@ -69,6 +70,8 @@ class KeyEvidence(Struct, frozen=True):
 
     operations: tuple[KeyOperation, ...] = ()
     copies: dict[str, tuple[KeyCopy, ...]] = {}
+    steps: StepState | None = None
+    """The state of step mode, or None if it is off."""
 
 
 class FactStatistics:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
+from cluster.values.steps import ANY, Fate, StepMessage
 from talk.stage.evidence import UNKNOWN, Evidence, MeasuredValue
 from talk.stage.measures import MEASURES, Args, Measure
 from tui.status.details.key_detail import compare_with_replicas
@@ -68,7 +70,17 @@ def _percent_replicas_moved(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(100 * len(after - before) / len(after), len(after), "replicas")
 
 
+def _count_messages(fates: tuple[Fate, ...], evidence: Evidence, args: Args) -> MeasuredValue:
+    if (steps := evidence.since.keys.steps) is None:
+        return UNKNOWN
+    messages = [m for m in steps.history if isinstance(m, StepMessage) and args[0] in (ANY, m.kind)]
+    return MeasuredValue(sum(m.fate in fates for m in messages), len(messages), "messages")
+
+
 KEY_MEASURES: Final = (
+    Measure("waiting", ("KIND",), "", "messages of this kind that wait in step mode", partial(_count_messages, ("waiting", "held"))),
+    Measure("delivered", ("KIND",), "", "messages of this kind that were delivered in step mode", partial(_count_messages, ("delivered",))),
+    Measure("dropped", ("KIND",), "", "messages of this kind that were dropped in step mode", partial(_count_messages, ("dropped",))),
     Measure("writes", (), "", "writes of this step that were acknowledged", _count_writes, noun="write(s)", preposition="in"),
     Measure("acks", (), "", "nodes that acknowledged the latest write", _count_acks, noun="node(s)", preposition="in"),
     Measure("reads", (), "", "reads of this step that succeeded", _count_reads),

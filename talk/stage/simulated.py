@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, SECOND, ProfileName
 from cluster.facts import Fact
-from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
 from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.session import WORKLOAD_START_US, WatchedWorld
 from cluster.sim.simulator import START
@@ -24,6 +24,7 @@ from cluster.store.ring import build_layout
 from cluster.values.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent
 from cluster.values.members import NodeId
 from cluster.values.rooms import Keep
+from cluster.values.steps import STEP_SYNTAX, parse_step
 from talk.deck.model import Act, ClusterSpec
 from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import SIMULATED_PREFIX, ActResult, Progress, TalkBackendError
@@ -155,6 +156,8 @@ class SimulatedBackend:
                 return ActResult(
                     self._inject_fault(watched, "slow", f"{name},{parse_delay_ms(time)}")
                 )
+            case verb if verb in STEP_SYNTAX:
+                return ActResult(self._act(watched, parse_step(act.command_text)))
             case verb if verb in ORDERS:
                 return ActResult(self._inject_fault(watched, ORDERS[verb], ",".join(act.args)))
             case verb:
@@ -173,8 +176,11 @@ class SimulatedBackend:
         return self._master
 
     def _inject_fault(self, world: WatchedWorld, verb: FaultOrder, subject: str) -> str:
+        return self._act(world, ManualFault(verb, subject))
+
+    def _act(self, world: WatchedWorld, action: UserAction) -> str:
         try:
-            return world.act(ManualFault(verb, subject))
+            return world.act(action)
         except FaultRefusedError as error:
             raise TalkBackendError(str(error)) from None
 
@@ -234,12 +240,14 @@ class SimulatedBackend:
         if self._watched is None:
             self._idle_us += duration_us
             return
-        world = self._watched.world
-        world.run(world.now + duration_us)
+        if not self._watched.stepper.active:
+            self._watched.world.run(self.now + duration_us)
 
     def _run_until(self, condition: Callable[[], bool], timeout_us: int, description: str) -> None:
         end = self.now + timeout_us
         while not condition():
+            if self._watched is not None and self._watched.stepper.active:
+                raise TalkBackendError(f"cannot wait for {description} in step mode; add `run`")
             if self.now >= end:
                 raise TalkBackendError(
                     f"timed out after {timeout_us / SECOND:g} virtual seconds while waiting for "

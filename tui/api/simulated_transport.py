@@ -18,7 +18,7 @@ from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.inputs import Request as NodeRequest
 from cluster.sim.http_routes import serve
-from cluster.sim.simulator import World
+from cluster.sim.stepping.gate import MessageGate
 
 SIMULATION_LOCK: Final = RLock()
 """Lock that lets only one thread at a time run simulated nodes. All simulations use the same lock,
@@ -40,9 +40,9 @@ class SimulatedTransport(Transport):
     node named n1 has the address n1:1.
     """
 
-    def __init__(self, world: World, run_until: RunUntil, timeout_s: float) -> None:
+    def __init__(self, gate: MessageGate, run_until: RunUntil, timeout_s: float) -> None:
         super().__init__(timeout_s)
-        self._world = world
+        self._gate, self._world = gate, gate.world
         self._run_until = run_until
 
     def random_bytes(self, size: int) -> bytes:
@@ -62,7 +62,7 @@ class SimulatedTransport(Transport):
         name = address.rpartition(":")[0]
         if not self._world.takes(name):
             raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
-        node = _SimulatedNode(self._world, name, self._run_until, self._timeout_s)
+        node = _SimulatedNode(self._gate, name, self._run_until, self._timeout_s)
         coroutine = serve(cast("ServedNode", node), request)
         try:
             coroutine.send(None)
@@ -81,16 +81,16 @@ class _SimulatedNode:
     node.
     """
 
-    def __init__(self, world: World, name: str, run_until: RunUntil, timeout_s: float) -> None:
+    def __init__(self, gate: MessageGate, name: str, run_until: RunUntil, timeout_s: float) -> None:
         self.name = name
-        self.config = world.config
-        self._world = world
+        self.config = gate.world.config
+        self._gate = gate
         self._run_until = run_until
         self._timeout_s = timeout_s
 
     async def request(self, request: NodeRequest, /) -> Response:
         responses: list[Response] = []
-        self._world.after(0, lambda: self._world.ask(self.name, request, responses.append))
+        self._gate.world.after(0, lambda: self._gate.ask(self.name, request, responses.append))
         if not self._run_until(lambda: bool(responses), self._timeout_s):
             raise TransportError(self.name, "timeout", TimeoutError(), sent=True)
         if responses[0] is None:

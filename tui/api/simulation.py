@@ -20,7 +20,9 @@ from cluster.rooms.json_room import JsonBehaviour, JsonRoom
 from cluster.rooms.quiz import BEHAVIOURS
 from cluster.sim.cluster import SimulatedCluster
 from cluster.sim.simulator import START, Host, World
+from cluster.sim.stepping.gate import MessageGate, StepRefusedError
 from cluster.values.members import NodeId
+from cluster.values.steps import ANY, CLIENT, MESSAGE_KINDS, StepCommand
 from tui.api.simulated_transport import SIMULATION_LOCK, SimulatedTransport
 from tui.api.status import Status
 from tui.fold.fold import fold
@@ -89,6 +91,7 @@ class Simulation:
         self._behaviours = self._load_rooms(rooms)
         self._interrupt: KeyboardInterrupt | None = None
         self._world = World(seed, config)
+        self._gate = MessageGate(self._world)
         if on_fact is not None:
             self._world.watchers.append(on_fact)
         self._cluster = SimulatedCluster(self._world)
@@ -122,7 +125,7 @@ class Simulation:
         key-value and room requests, but not publish/subscribe topics.
         """
         addresses = [f"{self._host(node).name}:1" for node in nodes or self.nodes]
-        transport = SimulatedTransport(self._world, self._run_until, timeout)
+        transport = SimulatedTransport(self._gate, self._run_until, timeout)
         return Client(addresses, timeout=timeout, retry_for=retry_for, transport=transport)
 
     @_locked
@@ -161,22 +164,27 @@ class Simulation:
                 )
             self.run(READY_CHECK_S)
 
-    @_locked
     def _run_until(self, condition: Callable[[], bool], seconds: float) -> bool:
+        def should_stop() -> bool:
+            return self._interrupt is not None or condition()
+
+        span_us = round(seconds * SECOND)
+        return self._run_nodes(lambda: condition() or self._world.until(should_stop, span_us))
+
+    @_locked
+    def _run_nodes(self, work: Callable[[], T]) -> T:
         # Nodes find room classes in a process-wide table, which simulations must not share.
         before = dict(BEHAVIOURS)
         BEHAVIOURS.update(self._behaviours)
         try:
-            reached = condition() or self._world.until(
-                lambda: self._interrupt is not None or condition(), round(seconds * SECOND)
-            )
+            result = work()
         finally:
             BEHAVIOURS.clear()
             BEHAVIOURS.update(before)
         interrupt, self._interrupt = self._interrupt, None
         if interrupt is not None:
             raise interrupt
-        return reached
+        return result
 
     # --- rooms -----------------------------------------------------------------------------------
 
@@ -194,13 +202,53 @@ class Simulation:
 
     def _run_callback(self, callback: Callable[[], T]) -> T:
         """Run a room's callback, and remember any `KeyboardInterrupt`. The node would treat the
-        interrupt as a room crash, so `_run_until` raises it again afterwards.
+        interrupt as a room crash, so `_run_nodes` raises it again afterwards.
         """
         try:
             return callback()
         except KeyboardInterrupt as interrupt:
             self._interrupt = interrupt
             raise
+
+    # --- individual messages ---------------------------------------------------------------------
+
+    def drop(self, sender: str = ANY, receiver: str = ANY, kind: str = ANY) -> None:
+        """Drop one message: the oldest held message that matches, or else the next one that matches.
+
+        `sender` and `receiver` are a node, "client" or "*". `kind` is a kind of message, such as
+        "write", "ack" or "reply", or "*". Dropping a TCP message closes its connection.
+        """
+        self._control(StepCommand("drop", sender, receiver, kind))
+
+    def hold(self, sender: str = ANY, receiver: str = ANY, kind: str = ANY) -> None:
+        """Hold the next message that matches, until `deliver` or `drop` is called.
+
+        A held TCP message blocks the messages behind it. After 3 seconds, a blocked connection
+        between two nodes times out, and its messages are lost.
+        """
+        self._control(StepCommand("hold", sender, receiver, kind))
+
+    def deliver(self, sender: str = ANY, receiver: str = ANY, kind: str = ANY) -> None:
+        """Deliver the oldest held message that matches, and then the messages that it blocked."""
+        self._control(StepCommand("deliver", sender, receiver, kind))
+
+    @property
+    def held(self) -> tuple[tuple[str, str, str], ...]:
+        """The held messages as (sender, receiver, kind), oldest first."""
+        with SIMULATION_LOCK:
+            self._gate.discard_undeliverable()
+            held = (flight for flight in self._gate.flights if flight.fate == "held")
+            return tuple((flight.sender, flight.receiver, flight.kind) for flight in held)
+
+    def _control(self, command: StepCommand) -> None:
+        for name in (command.sender, command.receiver):
+            if name not in (ANY, CLIENT):
+                self._host(name)
+        check_choice("kind", command.kind, (*MESSAGE_KINDS, ANY))
+        try:
+            self._run_nodes(lambda: self._gate.apply(command))
+        except StepRefusedError as error:
+            raise ClusterError(str(error), "no-such-message") from None
 
     # --- faults and membership -------------------------------------------------------------------
 

@@ -42,6 +42,7 @@ from tui.dashboard.saving import Saver
 from tui.dashboard.selection import Selection
 from tui.dashboard.shortcuts import Shortcuts
 from tui.dashboard.state import DashboardState
+from tui.dashboard.stepping.controls import StepControls
 from tui.draw.frame import Frame
 from tui.draw.themes import AppearanceOptions, apply_appearance_options, initial_appearance
 from tui.keys import BOUND, KEYS, PROGRAM, resolve_action
@@ -54,6 +55,7 @@ from tui.screens.sheets.help import paint_help
 from tui.screens.sheets.start import paint_start
 from tui.status.stories.story_selection import EMPTY_SELECTION
 from tui.view.model import ClusterView
+from tui.view.stepping import CHOICE_TARGET
 
 SWITCH: Final = -1
 """The status with which the demo exits to open the tutorial, and the tutorial to open the demo."""
@@ -94,6 +96,8 @@ class MasterlessApp(App[int]):
         self.feed = feed = FactFeed(now, clockwork, timeline)
         self.keys = keys = KeyControls(state, feed, options)
         self.faults = faults = create_fault_queue(state, feed, confirm=options.inspected_cluster)
+        self.steps = StepControls(state, feed, keys, options.steps)
+        self.steps.on_undo = lambda view: self.reset_history(view, until=view.at)
         self.compare = CompareController(state.request_repaint, state.show_notice)
         self.pointer = LinkNavigator(state, feed, keys, self.compare, self.do)
         self.command_line = CommandLine(state, feed, keys, faults, self)
@@ -151,6 +155,7 @@ class MasterlessApp(App[int]):
 
     def tick(self) -> None:
         """Apply newly arrived facts to the view, and repaint if the frame might have changed."""
+        self.steps.sync()
         self._pacer.advance()
         if not (self.faults.busy or self.faults.awaits_confirmation or self.keys.operations.busy):
             self.state.expire_notice()
@@ -218,6 +223,8 @@ class MasterlessApp(App[int]):
             tutorial=self.options.tutorial,
             finished_operations=self.keys.operations.finished,
             quorums=self.keys.quorums,
+            can_step=self.steps.source is not None,
+            stepping=self.steps.view,
         )
 
     def displayed_scene(self) -> Scene:
@@ -263,7 +270,8 @@ class MasterlessApp(App[int]):
     def do(self, action: Action) -> None:
         """Perform the action of a shortcut, a click or a command."""
         if self._lesson_list is None or self.state.closing or action in ("quit", "suspend"):
-            self.shortcuts.perform(action)
+            if self.state.closing or not self.steps.press(action):
+                self.shortcuts.perform(action)
         elif action in ("back", "tutorial"):
             self._lesson_list = None
         elif action in ("node", "run"):
@@ -322,6 +330,8 @@ class MasterlessApp(App[int]):
             return
         if self._lesson_list is not None and self._lesson_list.handle_click(message.hit.target):
             self.switch_program()
+        elif isinstance(target := message.hit.target, str) and target.startswith(CHOICE_TARGET):
+            self.steps.select(int(target.removeprefix(CHOICE_TARGET)))
         else:
             self.pointer.click(message.hit, message.x)
 
@@ -368,6 +378,7 @@ class MasterlessApp(App[int]):
             self._source.cancel()
         await self._saver.finish()
         await self.compare.stop()
+        await self.steps.stop()
         await self.keys.inspector.stop()
         await self.keys.operations.stop()
         await self.faults.stop()

@@ -6,6 +6,7 @@ from typing import Final, Protocol
 
 from msgspec.structs import replace
 
+from cluster.values.steps import StepCommand
 from tui.commands import (
     ExplainTerm,
     GetKey,
@@ -29,8 +30,9 @@ from tui.dashboard.actions import FaultQueue
 from tui.dashboard.feed import FactFeed
 from tui.dashboard.key_controls import KeyControls
 from tui.dashboard.key_operations import READ_ONLY
-from tui.dashboard.selection import open_screen
+from tui.dashboard.selection import Selection, open_screen
 from tui.dashboard.state import DashboardState
+from tui.dashboard.stepping.controls import StepControls
 from tui.draw.themes import AppearanceOptions
 from tui.keys import BY_ACTION
 from tui.line_editor import LINE_MAX, LineEditor, TypedLine
@@ -45,8 +47,20 @@ EMPTY_VALUE: Final = 'Nothing was written. To write an empty value, use :put KEY
 class CommandHost(Protocol):
     """The operations of the Textual app that commands call."""
 
+    steps: StepControls
+
     def do(self, action: Action) -> None: ...
     def change_appearance(self, options: AppearanceOptions) -> None: ...
+
+
+def _selection_after(command: ShowNode | ShowRoom | ExplainTerm, selection: Selection) -> Selection:
+    match command:
+        case ShowNode(node):
+            return replace(open_screen(selection, "node"), selected=node)
+        case ShowRoom(room):
+            return replace(selection, screen="rooms", room=room, help=False)
+        case ExplainTerm(word):
+            return replace(selection, term=word, help=False)
 
 
 class CommandLine:
@@ -171,7 +185,8 @@ class CommandLine:
 
     def _completions(self, line: str) -> tuple[str, ...]:
         own = self._faults.injector is not None
-        return completions(line, self._feed.displayed_moment()[0], can_inject_faults=own)
+        view, can_step = self._feed.displayed_moment()[0], self._host.steps.source is not None
+        return completions(line, view, can_inject_faults=own, can_step=can_step)
 
     def _set_filter(self, text: str) -> None:
         self._state.selection = replace(self._state.selection, filter=text)
@@ -182,18 +197,12 @@ class CommandLine:
                 self._press(action)
             case InjectFault(order, nodes, amount):
                 self._faults.do(order, self._feed.view, *nodes, amount=amount)
-            case ShowNode(node):
-                self._state.selection = replace(
-                    open_screen(self._state.selection, "node"), selected=node
-                )
-            case ShowRoom(room):
-                self._state.selection = replace(
-                    self._state.selection, screen="rooms", room=room, help=False
-                )
+            case ShowNode() | ShowRoom() | ExplainTerm():
+                self._state.selection = _selection_after(command, self._state.selection)
             case ShowKey() | PutKey() | GetKey() | Quorums():
                 self._run_key_command(command)
-            case ExplainTerm(word):
-                self._state.selection = replace(self._state.selection, term=word, help=False)
+            case StepCommand():
+                self._host.steps.run(command)
             case SeekTo(second):
                 self._seek_to_time_of_day(second)
             case SetSpeed(times):

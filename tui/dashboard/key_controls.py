@@ -78,9 +78,12 @@ class KeyControls:
         notice = describe_operation(operation)
         if operation.outcome != "pending":
             self.mark_operation(operation)
+        elif self.operations.stepping:
+            notice += " Press d to step through its messages."
         elif self._feed.simulation is not None and self._feed.simulation.state().paused:
             notice += " The simulation is paused; press space to resume it."
-        self._state.show_notice(notice)
+        if not self.operations.stepping or self._state.selection.screen != "flow":
+            self._state.show_notice(notice)
 
     def mark_operation(self, operation: KeyOperation) -> None:
         """Put a finished operation on the timeline."""

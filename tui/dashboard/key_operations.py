@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from contextlib import nullcontext
 from typing import Final
 
 from msgspec.structs import replace
@@ -81,6 +82,8 @@ class KeyOperations:
         self.latest: KeyOperation | None = None
         self.finished: tuple[KeyOperation, ...] = ()
         """The latest finished operations, oldest first."""
+        self.stepping = False
+        """Whether step mode is on. Operations then overlap, because the user decides when each ends."""
         self._on_change = on_change
         self._lock = asyncio.Lock()
         self._pending = 0
@@ -113,7 +116,7 @@ class KeyOperations:
             return replace(operation, outcome="failed", detail="too many operations are waiting")
         self._pending += 1
         try:
-            async with self._lock:
+            async with nullcontext() if self.stepping else self._lock:
                 result = await self.store.perform(operation, view)
                 result = annotate_operation(result, self.finished, view)
                 self.finished = (*self.finished, result)[-FINISHED_MAX:]

@@ -16,6 +16,7 @@ from tui.names import Action, ScreenName
 from tui.scene import Scene
 from tui.view.key_operation import KeyStore
 from tui.view.model import ClusterView
+from tui.view.stepping import Steppable
 
 
 def _no_error() -> str:
@@ -63,6 +64,8 @@ class DashboardOptions(Struct, frozen=True):
     """Whether the caller opens the tutorial if the app exits with `SWITCH`."""
     lesson_list: Callable[[], LessonList] | None = None
     """Returns the list to show before the app exits with `SWITCH`."""
+    steps: Steppable | None = None
+    """The simulation whose messages the user may control."""
 
 
 DEFAULT_OPTIONS: Final = DashboardOptions()

@@ -22,6 +22,7 @@ from cluster.sim.interactive.manual_requests import (
 from cluster.sim.options import FaultsName
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand, StepState
 from cluster.values.versions import Versions
 
 
@@ -87,7 +88,9 @@ class Rewind(Struct, frozen=True, tag="rewind"):
     to: int
 
 
-WatchOrder = Setup | Play | StepOnce | ManualFault | Rewind | ManualRequest | ReplicaQuery
+UserAction = ManualFault | ManualRequest | StepCommand
+"""A command that changes the course of a simulation, and that a replay must therefore repeat."""
+WatchOrder = Setup | Play | StepOnce | Rewind | ReplicaQuery | UserAction
 
 
 RejectionCode = Literal[
@@ -122,3 +125,5 @@ class WatchResponse(Struct, frozen=True):
     """The user's reads and writes that have finished since the previous response."""
     stored: dict[NodeId, Versions] = {}
     """The result of a `ReplicaQuery`."""
+    stepping: StepState | None = None
+    """The state of step mode, or None if it is off."""

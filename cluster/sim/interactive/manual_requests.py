@@ -17,6 +17,8 @@ from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationS
 from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
+from cluster.sim.stepping.focus import Call
+from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.versions import Versions
@@ -40,6 +42,12 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     """The quorum of a get, or 0 for the cluster's default, which the read before a put always uses."""
     w: int = 0
     """The write quorum, or 0 for the cluster's default."""
+
+    @property
+    def label(self) -> str:
+        """The request in words, such as "put cat = new"."""
+        value = f" = {format_key(self.value)}" if self.kind == "put" else ""
+        return f"{self.kind} {format_key(self.key)}{value}"
 
 
 class ReplicaQuery(Struct, frozen=True, tag="replicas"):
@@ -74,8 +82,10 @@ class ManualRequests:
     events that those requests cause.
     """
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: World, stepper: Stepper | None = None) -> None:
         self._world = world
+        self._stepper = stepper or Stepper(world)
+        self._calls: dict[int, Call] = {}
         self._results: list[RequestResult] = []
         self._open: dict[int, bool] = {}
         """For each unfinished request, whether its write was sent."""
@@ -88,6 +98,11 @@ class ManualRequests:
         number, world = request.number, self._world
         self._open[number] = False
         self._keys[number] = format_key(request.key)
+        is_get, ask = request.kind == "get", self._stepper.gate.ask
+        call = self._calls[number] = Call(
+            request.label, request.key, is_get, world.now + TIMEOUT_US
+        )
+        self._stepper.follow(call)
         if request.node not in world.hosts:
             self._finish(number, None)
             return
@@ -102,12 +117,11 @@ class ManualRequests:
                 request.key, request.value, "text/plain", context, request.w, trace=True
             )
             self._open[number] = world.takes(request.node)
-            world.ask(request.node, put, lambda response: self._finish(number, response))
+            ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
-        is_get = request.kind == "get"
         get = GetRequest(request.key, request.r if is_get else 0, trace=is_get)
-        world.ask(request.node, get, on_read)
+        (ask if is_get else world.ask)(request.node, get, on_read)
 
     def take_results(self) -> list[RequestResult]:
         results, self._results = self._results, []
@@ -136,6 +150,7 @@ class ManualRequests:
         if number not in self._open:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
+        self._calls.pop(number).finish(response)
         self._results.append(RequestResult(number, response, self._open.pop(number)))
         self._world.after(LINGER_US, lambda: self._stop_tracking(number))
 

@@ -53,6 +53,7 @@ from cluster.sim.interactive.commands import (
     Rewind,
     Setup,
     StepOnce,
+    UserAction,
     WatchOrder,
     WatchResponse,
 )
@@ -66,8 +67,12 @@ from cluster.sim.interactive.manual_requests import (
 from cluster.sim.options import draw_options
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
+from cluster.sim.stepping.gate import StepRefusedError
+from cluster.sim.stepping.stepper import Stepper
+from cluster.sim.stepping.undo import Checkpoints
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.steps import StepCommand
 
 STILL_REWINDING: Final = "a rewind is in progress; wait until it finishes"
 """The rejection message for a fault or a step that is requested while a rewind is in progress."""
@@ -110,12 +115,14 @@ class WatchedWorld:
         self.world = World(setup.seed, config, options.conditions)
         self.faults = FaultEpisodeInjector(self.world, generate_faults(options))
         self.acts = ManualFaults(self.world, self.faults)
-        self.requests = ManualRequests(self.world)
+        self.stepper = Stepper(self.world)
+        self._checkpoints = Checkpoints()
+        self.requests = ManualRequests(self.world, self.stepper)
         rooms = setup.rooms if kind in ("masterless", "single") else 0
         self.players = QuizClients(
             self.world, self.faults.expected, rooms, self.is_stable, setup.answers_per_s
         )
-        self.done: list[tuple[int, ManualFault | ManualRequest]] = []
+        self.done: list[tuple[int, UserAction]] = []
         """Every action that the user has performed, with its simulated time."""
         self.facts: list[Fact] = []
         all_names = node_names(setup.nodes)
@@ -139,11 +146,13 @@ class WatchedWorld:
     # --- time ------------------------------------------------------------------------------------
 
     def advance(self, command: Play) -> bool:
-        """Advance the simulation, and return whether it reached the requested time."""
+        """Advance the simulation, and return whether it reached the requested time. In step mode,
+        time stands still.
+        """
         self._sample_every = max(1, command.sample_every)
         world, began = self.world, perf_counter_ns()
         while world.now < command.until:
-            if len(self.facts) >= FACTS_MAX:
+            if len(self.facts) >= FACTS_MAX or self.stepper.active:
                 return False
             before = perf_counter_ns()
             world.run(min(command.until, world.now + self._slice_us))
@@ -177,22 +186,51 @@ class WatchedWorld:
             has_progress = len(self.facts) > 0 if command.by == "fact" else checks > 1
             return has_progress or perf_counter_ns() > until
 
-        self.world.until(is_done, STEP_MAX_US)
+        if not self.stepper.active:
+            self.world.until(is_done, STEP_MAX_US)
 
-    def act(self, action: ManualFault | ManualRequest) -> str:
-        """Inject a fault or send a client request on the user's behalf. Raise `FaultRefusedError`
-        if the action is invalid.
+    def act(self, action: UserAction) -> str:
+        """Inject a fault, send a client request or apply a step command on the user's behalf, and
+        return a status message. Raise `FaultRefusedError` if the action is invalid.
         """
+        if action == StepCommand("back"):
+            return self._undo_step()
         # Run all events that are due now first, so that the result doesn't depend on the steps by
         # which this time was reached.
         self.world.run(self.world.now)
-        message = ""
-        if isinstance(action, ManualRequest):
-            self.requests.send(action)
-        else:
-            message = self.acts.perform(action)
-        self.done.append((self.world.now, action))
+        if self.stepper.active:
+            self._checkpoints.save_if_due(self, len(self.done), self.world.handled)
+        at = self.world.now
+        try:
+            message = self._perform(action)
+        except StepRefusedError as error:
+            raise FaultRefusedError(str(error)) from None
+        if not self.stepper.active:
+            self._checkpoints.clear()
+        self.done.append((at, action))
         return message
+
+    def _perform(self, action: UserAction) -> str:
+        if isinstance(action, StepCommand):
+            return self.stepper.perform(action)
+        if isinstance(action, ManualFault):
+            return self.stepper.inject(action.verb, lambda: self.acts.perform(action))
+        return self.stepper.start(
+            f"{action.label} through {action.node}", lambda: self.requests.send(action)
+        )
+
+    def _undo_step(self) -> str:
+        """Return to the state before the last step. The facts and results up to that state have
+        already been reported, so they aren't reported again.
+        """
+        kept = self.done[:-1]
+        if not self._checkpoints.restore(len(kept)):
+            raise FaultRefusedError("there is no step to undo", "nothing-to-undo")
+        for _, action in kept[len(self.done) :]:
+            self.act(action)
+        self.take_facts()
+        self.requests.take_results()
+        return "You undid the last step."
 
     def take_facts(self) -> list[Fact]:
         """Return the events that were collected since the last call, and clear the buffer."""
@@ -348,7 +386,7 @@ class WatchSession:
     def __init__(self, setup: Setup | None = None) -> None:
         self._world = WatchedWorld(setup) if setup is not None else None
         """The simulation, or None before the first `Setup`."""
-        self._replay_queue: list[tuple[int, ManualFault | ManualRequest]] = []
+        self._replay_queue: list[tuple[int, UserAction]] = []
         """The actions that remain to be replayed after a rewind."""
         self._rewind_target = 0
         """Target time of the rewind. New actions are rejected until it is reached."""
@@ -369,7 +407,7 @@ class WatchSession:
                 if self._is_rewinding():
                     return self._build_response(refused=STILL_REWINDING, code="rewinding")
                 self.simulation.step(command)
-            case ManualFault() | ManualRequest():
+            case ManualFault() | ManualRequest() | StepCommand():
                 return self._apply_user_action(command)
             case ReplicaQuery():
                 return replace(
@@ -393,9 +431,10 @@ class WatchSession:
         world = self.simulation.world
         facts = self.simulation.take_facts()
         results = self.simulation.requests.take_results()
-        return WatchResponse(
+        response = WatchResponse(
             world.now, facts, message, refused, restarted, behind, world.handled, code, results
         )
+        return replace(response, stepping=self.simulation.stepper.state())
 
     def _advance_simulation(self, command: Play) -> WatchResponse:
         while self._replay_queue and self._replay_queue[0][0] <= command.until:
@@ -404,12 +443,14 @@ class WatchSession:
                 return self._build_response(behind=True)
             self._replay_queue.pop(0)
             self.simulation.act(act)
+            if self.simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
+                return self._build_response(behind=bool(self._replay_queue))
         return self._build_response(behind=not self.simulation.advance(command))
 
     def _is_rewinding(self) -> bool:
         return bool(self._replay_queue) or self.simulation.world.now < self._rewind_target
 
-    def _apply_user_action(self, action: ManualFault | ManualRequest) -> WatchResponse:
+    def _apply_user_action(self, action: UserAction) -> WatchResponse:
         if self._is_rewinding():
             return self._build_response(refused=STILL_REWINDING, code="rewinding")
         try:

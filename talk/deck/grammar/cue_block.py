@@ -20,6 +20,7 @@ from cluster.values.faults import (
     parse_delay_ms,
     parse_loss_percent,
 )
+from cluster.values.steps import ANY, CLIENT, STEP_SYNTAX, parse_step
 from talk.deck.grammar.conditions import Measures, node_number, parse_predicate, parse_room_number
 from talk.deck.grammar.live_block import parse_live
 from talk.deck.grammar.tokens import (
@@ -270,11 +271,11 @@ def _parse_step(context: BlockContext, words: list[DeckToken], text: str, line: 
             if len(rest) != 1:
                 raise source.error(line, "`sleep` takes one duration, as in `sleep 2s`")
             return Sleep(source.parse_duration_us(rest[0], line, "sleep"), line)
-        case "freeze" | "unfreeze" | "hold":
+        case "hold" if not rest:
+            return Hold(line)
+        case "freeze" | "unfreeze":
             if rest:
                 raise source.error(line, f"{first} takes no arguments")
-            if first == "hold":
-                return Hold(line)
             return Freeze(first == "freeze", line)
         case _:
             return _parse_action(context, bare, line)
@@ -290,6 +291,8 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
         raise source.error(
             line, f"wrong number of arguments in {quote(' '.join(words))}; write {usage}"
         )
+    if name in STEP_SYNTAX:
+        return _parse_step_command(source, words, line)
     if name == BEAM:
         _check_erlang_action(source, args, line)
     for arg, kind in zip(args, verb.synopsis.split(), strict=False):
@@ -297,6 +300,18 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     if len(set(args)) < len(args):
         raise source.error(line, f"{name} takes two different nodes, not {quote(' '.join(args))}")
     return Act(name, tuple(args), line)
+
+
+def _parse_step_command(source: DeckSource, words: list[str], line: int) -> Act:
+    try:
+        command = parse_step(" ".join(words))
+    except ValueError as error:
+        raise source.error(line, str(error)) from None
+    for name in (command.sender, command.receiver):
+        if name not in (ANY, CLIENT, MASTER) and not node_number(name):
+            expected = f"a node, as in n4, `{MASTER}`, `{CLIENT}` or `{ANY}`"
+            raise source.error(line, f"{command.verb} takes {expected}, not {quote(name)}")
+    return Act(words[0], tuple(words[1:]), line)
 
 
 def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None:

@@ -96,7 +96,7 @@ CUES = [
     ("sleep", 2, "sleep 2s"),
     ("sleep 2", 2, "as in 2s"),
     ("sleep 99999min", 2, "longer than a day"),
-    ("hold on", 2, "takes no arguments"),
+    ("hold on", 2, "`hold FROM TO KIND`"),
     ("wait views = 1", 2, "within 3s"),
     ("wait views = 1 within 3", 2, "as in 3s"),
     ("wait views = 1 within 0s", 2, "greater than zero"),

@@ -228,7 +228,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
             for key in KEYS
             if "home" in key.screens
             and not key.simulated
-            and key.action not in ("write", "next_ring")
+            and key.action not in ("write", "next_ring", "step_mode")
         }
         missing = {action: said for action, said in wanted.items() if said not in sheet}
         assert not missing, "keys of home that its sheet does not list"

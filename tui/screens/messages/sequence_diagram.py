@@ -262,7 +262,7 @@ def _paint_arrow(
     left = start + 1 if rightwards else end + 2
     frame.text(start, y, "├" if rightwards else "┤", role)
     frame.text(left, y, shaft, role)
-    head = "✕" if row.lost else "▶" if rightwards else "◀"
+    head = "✕" if row.lost else "●" if row.in_flight else "▶" if rightwards else "◀"
     head_role = "bad" if row.lost and not dimmed else role
     frame.text(end - 1 if rightwards else end + 1, y, head, head_role, bold=row.lost)
     text_role, bold = "faint" if dimmed else role, row.shape == "request" and not dimmed

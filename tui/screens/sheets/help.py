@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from tui.commands import COMMANDS
+from tui.commands import offered_commands
 from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
 from tui.keys import KEYS, Key, controls_simulation, format_keys, help_text
@@ -54,6 +54,12 @@ _ABOUT_EXTERNAL: Final[dict[ScreenName, str]] = {
     "events": "The changes that polling has detected, with the newest last.",
 }
 """The descriptions that differ for an external system."""
+_ABOUT_STEP_MODE: Final = (
+    "Step mode stops each message of your reads, writes and probes. The up and down arrows select a "
+    "message or a timer. Enter delivers the message or fires the timer, x drops the message, and h holds "
+    "it. The left and right arrows select a node, and g lists the background messages. Backspace undoes a "
+    "step, and space leaves step mode."
+)
 FIRST: Final[tuple[Action, ...]] = (
     "next_node", "node", "write", "kill", "start", "undo", "replay", "explain", "freeze", "back",
 )  # fmt: skip
@@ -96,7 +102,10 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and (key.remote or not scene.is_browser_viewer)
         and (scene.can_inject_faults or not key.fault)
         and not (scene.foreign and key.process)
-        and (key.action not in ("applications", "write", "next_ring") or key.when(scene))
+        and (
+            key.action not in ("applications", "write", "next_ring", "step_mode", "drop", "hold")
+            or key.when(scene)
+        )
     )
 
 
@@ -127,6 +136,8 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
         "Commands (type : first)": _command_help_lines(scene, width),
     }
     about = _ABOUT if engine_info(scene.view) is None else _ABOUT | _ABOUT_EXTERNAL
+    if scene.stepping is not None:
+        about = about | {"flow": _ABOUT_STEP_MODE}
     symbols = _state_legend_lines(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
     lines = [*paragraph(about[screen], width), *symbols]
     lines += paragraph("To look up a term such as quorum, type :explain quorum.", width, "muted")
@@ -140,7 +151,7 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
 
 def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     column = min(COMMAND, width // 3)
-    available = [command for command in COMMANDS if scene.can_inject_faults or not command.fault]
+    available = offered_commands(can_inject_faults=scene.can_inject_faults, can_step=scene.can_step)
     opens_tab = [
         each for each in available if each.action in TAB_DIGITS and each.takes == "nothing"
     ]

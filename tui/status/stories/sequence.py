@@ -62,6 +62,7 @@ class SequenceRow(Struct, frozen=True):
     explanation: tuple[str, ...]
     """Sentences, most important first. A small panel omits the last ones."""
     lost: bool = False
+    in_flight: bool = False
 
     @property
     def is_arrow(self) -> bool:

@@ -1,0 +1,1 @@
+"""Control of individual messages in a simulation, and step mode."""

@@ -1,0 +1,98 @@
+"""The kind of each message, and its content in words."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from cluster import messages as m
+from cluster.outbox import format_key
+from cluster.values.steps import MessageKind
+from cluster.values.typed_records import type_and_value
+from cluster.values.versions import Versions, live_siblings, node_of_actor
+
+_KINDS: Final[dict[type, MessageKind]] = {
+    m.Forward: "forward", m.Relay: "forward", m.Forwarded: "result", m.Relayed: "result",
+    m.Accept: "write", m.ReplicaWritten: "ack", m.Accepted: "ack", m.ReplicaRead: "read",
+    m.ReplicaValue: "value", m.Ping: "ping", m.Ack: "ping-ack", m.PingReq: "ping-req", m.Nack: "nack",
+    m.Heartbeat: "heartbeat", m.HeartbeatAck: "heartbeat-ack", m.VoteRequest: "vote-request",
+    m.Vote: "vote", m.Gossip: "gossip",
+}  # fmt: skip
+
+
+def kind_of(body: object) -> MessageKind:
+    """Return the kind of a message between nodes."""
+    if isinstance(body, m.ReplicaWrite):  # A repair has the number 0, and a hint a negative one.
+        return "write" if body.number > 0 else "hint" if body.number else "repair"
+    return _KINDS.get(type(body), "other")
+
+
+def key_of(body: object) -> bytes:
+    """Return the key that a message names, or no bytes. A response doesn't name its key."""
+    return getattr(getattr(body, "request", body), "key", b"")
+
+
+def values_of(versions: Versions) -> tuple[str, ...]:
+    """Return the values of a key for display, one for each sibling."""
+    if (typed := type_and_value(versions)) is not None:
+        return (format_key(json.dumps(typed[1], ensure_ascii=False).encode()),)
+    return tuple(format_key(s.value or b"") or '""' for s in live_siblings(versions))
+
+
+def format_values(versions: Versions) -> str:
+    return " | ".join(values_of(versions)) or "no value"
+
+
+def format_version(versions: Versions) -> str:
+    entries = (f"{node_of_actor(actor)}: {count}" for actor, count in versions.context.items())
+    return "{" + ", ".join(sorted(entries)) + "}"
+
+
+def summarize(body: object) -> str:
+    """Return the main content of a message, request or response in a few words."""
+    match body:
+        case m.Forward(_, inner) | m.Relay(_, inner) | m.Forwarded(_, inner) | m.Relayed(_, inner):
+            return summarize(inner)
+        case m.PutRequest(key, value):
+            return f"put {format_key(key)} = {format_key(value)}"
+        case m.GetRequest(key):
+            return f"get {format_key(key)}"
+        case m.UpdateRequest(key):
+            return f"update {format_key(key)}"
+        case m.ReplicaWrite() | m.Accept():
+            return f"{format_key(body.key)} = {format_values(body.versions)}"
+        case m.ReplicaRead():
+            return format_key(body.key)
+        case m.ReplicaValue() | m.ReadResponse():
+            return format_values(body.versions)
+        case m.WriteResponse():
+            return "ok" if body.outcome == "ok" else "outcome unknown"
+        case m.Refusal():
+            return f"failed ({body.error})"
+        case m.ReplicaWritten() | m.Accepted():
+            return "(rejected)" if body.refused else ""
+        case m.PingReq() | m.Nack():
+            return f"for {body.target}"
+        case _:
+            return ""
+
+
+def describe(body: object) -> tuple[tuple[str, str], ...]:
+    """Return the fields of a message that matter to a reader, as (name, value)."""
+    body = getattr(body, "request", getattr(body, "response", body))
+    versions = getattr(body, "versions", None)
+    fields = {
+        "key": format_key(key_of(body)),
+        "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
+        "version": format_version(versions) if versions else "",
+        "hint for": getattr(body, "hint_for", ""),
+        "term": str(getattr(body, "term", "")),
+        "round": str(getattr(body, "round", "")),
+        "probe of": getattr(body, "target", ""),
+        "outcome": getattr(body, "outcome", ""),
+        "replicas": ", ".join(getattr(body, "replicas", ())),
+        "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
+    }
+    if isinstance(body, m.PutRequest):
+        fields["replaces"] = format_version(Versions(body.context, ()))
+    return tuple((name, value) for name, value in fields.items() if value)

@@ -1,0 +1,317 @@
+"""The one mechanism that delivers, drops or holds individual messages in a simulation.
+
+Once the gate is open, every packet and client request becomes a `Flight`. A flight arrives at the time
+that the network chose, and is delivered at once unless a rule, step mode or an earlier message stops
+it. An open gate that stops nothing therefore doesn't change the run.
+
+The gate follows the real transport (`cluster.runtime.network`). Two nodes share one TCP connection,
+which delivers each direction in order. TCP can't lose a single message, so a drop closes the
+connection: all messages on it are lost, and both nodes notice. A connection that stays blocked times
+out. Each client request has a connection of its own. Datagrams are independent of each other.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.effects import Response
+from cluster.inputs import LinkClosed, Received, Request
+from cluster.sim.network import RESPONSE_TIMEOUT_US
+from cluster.sim.simulator import Action, Host, ResponseCallback, World
+from cluster.sim.stepping.contents import key_of, kind_of, summarize
+from cluster.values.steps import ANY, CLIENT, RESPONSE_KINDS, Fate, MessageKind, StepCommand
+
+NONE_WAITS: Final = "no message is waiting"
+RULES_MAX: Final = 256
+REQUESTS_MAX: Final = 4_096
+"""Number of recent requests that are kept, to find the request that a response belongs to."""
+
+
+class StepRefusedError(Exception):
+    """A step command cannot be applied in the current state."""
+
+
+class Flight(Struct, eq=False):
+    """One message, from the moment it is sent."""
+
+    sender: str
+    receiver: str
+    kind: MessageKind
+    body: object
+    tcp: bool
+    hand_over: Action
+    """Passes the message to its receiver."""
+    boot: int = 0
+    """The receiver's boot number when the message was sent."""
+    on_loss: Action | None = None
+    """Tells a client that its connection has closed. None for a message between nodes."""
+    key: bytes = b""
+    followed: bool = False
+    """Whether the message belongs to an operation of step mode."""
+    fate: Fate = "sent"
+    arrived_at: int = 0
+    epoch: int = 0
+    """The boot epoch of the node that sent the message to another node."""
+
+    @property
+    def label(self) -> str:
+        summary = summarize(self.body)
+        if owner := getattr(self.body, "hint_for", ""):
+            summary += f" for {owner}"
+        return summary if self.kind == "request" and summary else f"{self.kind} {summary}".strip()
+
+    @property
+    def name(self) -> str:
+        return f"the {self.kind} from {party(self.sender)} to {party(self.receiver)}"
+
+    @property
+    def shares_connection(self) -> bool:
+        """Whether the message travels on the TCP connection between two nodes."""
+        return self.tcp and self.on_loss is None
+
+    @property
+    def stream(self) -> tuple[str, int, str]:
+        return self.sender, self.epoch, self.receiver
+
+    def matches(self, command: StepCommand) -> bool:
+        return (
+            command.sender in (ANY, self.sender)
+            and command.receiver in (ANY, self.receiver)
+            and command.kind in (ANY, self.kind)
+            and command.key.encode() in (b"", self.key)
+        )
+
+
+def party(name: str) -> str:
+    """Return a sender or a receiver as it appears in a sentence."""
+    return {CLIENT: "the client", ANY: "any node"}.get(name, name)
+
+
+class Closure(Struct, frozen=True):
+    """The end of a TCP connection between two nodes."""
+
+    nodes: tuple[str, str]
+    timed_out: bool
+    noticed_by: tuple[str, ...]
+    """The nodes that were told at once. A paused node is told when it resumes."""
+
+
+class MessageGate:
+    """The messages in flight in one simulation, and the rules for future messages."""
+
+    def __init__(self, world: World) -> None:
+        self.world = world
+        self.flights: list[Flight] = []
+        """The messages that are neither delivered nor lost, oldest first."""
+        self.stepping = False
+        """Whether followed messages wait for a command."""
+        self.delivering: Flight | None = None
+        """The message that its receiver is handling at this moment."""
+        self.on_sent: Callable[[Flight], None] = lambda _flight: None
+        self.on_ended: Callable[[Flight | Closure], None] = lambda _event: None
+        self._rules: list[StepCommand] = []
+        self._requests: dict[tuple[str, str, bool, int], Flight] = {}
+
+    def open(self) -> None:
+        """Start tracking messages, including those that are already travelling."""
+        self.world.intercept_packets(self._track_packet)
+
+    # --- commands --------------------------------------------------------------------------------
+
+    def apply(self, command: StepCommand) -> str:
+        """Deliver, drop or hold one message, and return a clause that says what was done. If no
+        matching message is waiting, `drop` and `hold` apply to the next one that arrives.
+        """
+        verb = command.verb
+        for name in (command.sender, command.receiver):
+            if name not in (ANY, CLIENT, *self.world.hosts):
+                raise StepRefusedError(f"there is no node {name!r}")
+        if command.sender == command.receiver != ANY:
+            raise StepRefusedError("the sender and the receiver must differ")
+        self.open()
+        self.discard_undeliverable()
+        found = self.waiting(command)[command.nth - 1 :]
+        if command == StepCommand("deliver"):  # Prefer a message that the user hasn't held back.
+            found.sort(key=lambda f: (self.blocker(f) is not None, f.fate == "held"))
+        flight = next((f for f in found if verb != "hold" or f.fate != "held"), None)
+        if flight is None:
+            return self._add_rule(command)
+        if verb == "hold":
+            flight.fate = "held"
+            return f"held {flight.name}{', which blocks the connection' * flight.shares_connection}"
+        if verb == "drop":
+            self._drop(flight)
+            return f"dropped {flight.name}"
+        if (blocker := self.blocker(flight)) is not None:
+            raise StepRefusedError(f"TCP delivers in order, so deliver {blocker.name} first")
+        self._deliver(flight)
+        self.release()
+        return f"delivered {flight.name}"
+
+    def _add_rule(self, command: StepCommand) -> str:
+        kind = "message" if command.kind == ANY else command.kind
+        wanted = f"{kind} from {party(command.sender)} to {party(command.receiver)}"
+        if command.verb == "deliver" or command.nth > 1:
+            raise StepRefusedError(f"no such {wanted} is waiting" if self.waiting() else NONE_WAITS)
+        if len(self._rules) >= RULES_MAX:
+            raise StepRefusedError(f"{RULES_MAX} commands are already waiting for their messages")
+        self._rules.append(command)
+        return f"chose to {command.verb} the next {wanted}"
+
+    def waiting(self, command: StepCommand | None = None) -> list[Flight]:
+        """Return the messages that have arrived at the gate, or those that match `command`."""
+        arrived = (flight for flight in self.flights if flight.fate != "sent")
+        return [flight for flight in arrived if command is None or flight.matches(command)]
+
+    def blocker(self, flight: Flight) -> Flight | None:
+        """Return the first message that is ahead of `flight` on its TCP connection, if any."""
+        if not flight.shares_connection:
+            return None
+        stream = flight.stream
+        first = next(f for f in self.flights if f.tcp and f.stream == stream)
+        return None if first is flight else first
+
+    def release(self) -> None:
+        """Deliver the waiting messages that nothing stops any longer."""
+        self.discard_undeliverable()
+        for flight in self.waiting():
+            self._deliver_if_free(flight)
+
+    def discard_undeliverable(self) -> None:
+        """Discard the messages whose receiving process has exited. Also discard the blocked
+        connections of an exited sender, because their receivers have seen them close.
+        """
+        reset = {
+            f.stream for f in self.waiting() if f.shares_connection and not self._has_sender(f)
+        }
+        for flight in list(self.flights):
+            if not self._has_receiver(flight) or (flight.tcp and flight.stream in reset):
+                self._lose(flight, "lost")
+
+    # --- sending ---------------------------------------------------------------------------------
+
+    def ask(self, name: str, request: Request, then: ResponseCallback) -> None:
+        """Send a client request like `World.ask`. The request and its reply pass through the gate."""
+        world, key, closed = self.world, key_of(request), partial(then, None)
+        if world.interceptor is None or not world.takes(name):
+            world.ask(name, request, then)
+            return
+
+        def on_response(response: Response) -> None:
+            if response is None:
+                closed()
+                return
+            reply = Flight(
+                name, CLIENT, "reply", response, True, partial(then, response), 0, closed
+            )
+            reply.key, reply.followed = key, flight.followed
+            self._track(reply)()
+
+        send = partial(world.ask, name, request, on_response)
+        boot = world.host(name).boots
+        flight = Flight(CLIENT, name, "request", request, True, send, boot, closed, key)
+        self._track(flight)()
+
+    def _track_packet(self, target: Host, boot: int, event: Received, datagram: bool) -> Action:
+        sender, body = event.packet.sender, event.packet.body
+        hand_over = partial(self.world.receive, target, event, datagram=datagram)
+        flight = Flight(sender, target.name, kind_of(body), body, not datagram, hand_over, boot)
+        flight.key, flight.epoch = key_of(body), event.packet.epoch
+        number = getattr(body, "number", getattr(body, "round", 0))
+        if flight.kind not in RESPONSE_KINDS:
+            if flight.kind != "other":
+                self._requests[sender, target.name, datagram, number] = flight
+            if len(self._requests) > REQUESTS_MAX:
+                del self._requests[next(iter(self._requests))]
+        elif request := self._requests.get((target.name, sender, datagram, number)):
+            flight.key, flight.followed = request.key, request.followed
+        return self._track(flight)
+
+    def _track(self, flight: Flight) -> Action:
+        """Register a message, and return the action that makes it arrive."""
+        self.flights.append(flight)
+        self.on_sent(flight)
+        return partial(self._arrive, flight)
+
+    # --- arriving --------------------------------------------------------------------------------
+
+    def _arrive(self, flight: Flight) -> None:
+        if flight.fate != "sent":
+            return
+        if not self._has_receiver(flight):
+            self._lose(flight, "lost")
+            return
+        flight.fate, flight.arrived_at = "waiting", self.world.now
+        if rule := next((rule for rule in self._rules if flight.matches(rule)), None):
+            self._rules.remove(rule)
+            if rule.verb == "drop":
+                self._drop(flight)
+                return
+            flight.fate = "held"
+        if (ahead := self.blocker(flight)) is not None and ahead.boot != flight.boot:
+            self.discard_undeliverable()  # The earlier message was for an earlier process.
+        self._deliver_if_free(flight)
+        if flight.shares_connection and flight.fate in ("waiting", "held"):
+            self.world.after(RESPONSE_TIMEOUT_US, partial(self._time_out, flight))
+
+    def _has_sender(self, flight: Flight) -> bool:
+        node = self.world.host(flight.sender).node
+        return node is not None and node.epoch == flight.epoch
+
+    def _has_receiver(self, flight: Flight) -> bool:
+        if flight.receiver == CLIENT:
+            return True
+        host = self.world.host(flight.receiver)
+        return host.node is not None and host.boots == flight.boot
+
+    def _deliver_if_free(self, flight: Flight) -> None:
+        stopped = flight.fate != "waiting" or (self.stepping and flight.followed)
+        if not stopped and self.blocker(flight) is None:
+            self._deliver(flight)
+
+    def _deliver(self, flight: Flight) -> None:
+        self._end(flight, "delivered")
+        outer, self.delivering = self.delivering, flight
+        flight.hand_over()
+        self.delivering = outer
+
+    def _drop(self, flight: Flight) -> None:
+        self._lose(flight, "dropped")
+        if flight.shares_connection:
+            self._close(flight, timed_out=False)
+
+    def _time_out(self, flight: Flight) -> None:
+        if flight in self.flights:
+            self.discard_undeliverable()
+        if flight in self.flights:
+            self._close(flight, timed_out=True)
+
+    def _close(self, flight: Flight, *, timed_out: bool) -> None:
+        """Close the connection of a message. Both nodes notice, and their next messages use a new
+        connection.
+        """
+        ends = flight.sender, flight.receiver
+        sender, receiver = map(self.world.host, ends)
+        self.on_ended(
+            Closure(ends, timed_out, tuple(h.name for h in (sender, receiver) if h.running))
+        )
+        for other in list(self.flights):
+            if other.shares_connection and {other.sender, other.receiver} == set(ends):
+                self._lose(other, "lost")
+        reason = "timeout" if timed_out else "closed"
+        self.world.notify_link_closed(sender, LinkClosed(receiver.address, reason))
+        self.world.notify_link_closed(receiver, LinkClosed(sender.address, "closed"))
+
+    def _lose(self, flight: Flight, fate: Fate) -> None:
+        self._end(flight, fate)
+        if flight.on_loss is not None:
+            flight.on_loss()
+
+    def _end(self, flight: Flight, fate: Fate) -> None:
+        flight.fate = fate
+        self.flights.remove(flight)
+        self.on_ended(flight)

@@ -1,0 +1,105 @@
+"""Saves the state of a running simulation, and restores it in place.
+
+A simulation is full of closures and bound methods, which `copy.deepcopy` would leave pointing at the
+original objects. A snapshot instead keeps a shallow copy of every mutable object that is reachable
+from a root. Restoring writes the copies back, so every reference stays valid.
+
+Frozen structs are treated as values and aren't entered. Module-level state isn't saved.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections import deque
+from collections.abc import Callable, Iterable
+from enum import Enum
+from functools import cache, partial
+from random import Random
+from types import CellType, CodeType, FunctionType, ModuleType
+from typing import Any
+
+from msgspec import Struct
+
+_VALUES = (str, bytes, int, float, type(None), type, Enum, ModuleType, CodeType, range)
+_UNSET = object()
+
+
+class Snapshot:
+    """The state of all objects that are reachable from `root`, except through `excluded`."""
+
+    def __init__(self, root: object, excluded: object) -> None:
+        self._restorers: list[Callable[[], object]] = []
+        seen, pending = {id(root), id(excluded)}, [root]
+        while pending:
+            for child in self._save(pending.pop()):
+                if not _is_value(type(child)) and id(child) not in seen:
+                    seen.add(id(child))
+                    pending.append(child)
+
+    def restore(self) -> None:
+        """Return every object to its saved state. A snapshot can be restored many times."""
+        for restore in self._restorers:
+            restore()
+
+    def _save(self, item: Any) -> Iterable[object]:
+        """Save one object, and return the objects that it refers to."""
+        keep = self._restorers.append
+        if isinstance(item, dict):
+            keep(partial(_refill_dict, item, dict(item)))
+            return item.values()
+        if isinstance(item, list | deque | set | bytearray):
+            keep(partial(_refill, item, list(item)))
+            return item
+        if isinstance(item, Random):
+            keep(partial(item.setstate, item.getstate()))
+            return ()
+        if isinstance(item, FunctionType):
+            return (*(item.__closure__ or ()), *(item.__defaults__ or ()))
+        if names := _attribute_names(type(item)):
+            keep(partial(_reassign, item, {name: _read(item, name) for name in names}))
+        attributes = getattr(item, "__dict__", None)
+        return (attributes, *gc.get_referents(item))
+
+
+@cache
+def _is_value(kind: type) -> bool:
+    return kind.__struct_config__.frozen if issubclass(kind, Struct) else issubclass(kind, _VALUES)
+
+
+@cache
+def _attribute_names(kind: type) -> tuple[str, ...]:
+    """Return the attributes that instances keep outside `__dict__`. Those of a compiled class are in
+    `__mypyc_attrs__`.
+    """
+    if kind is CellType:
+        return ("cell_contents",)
+    tables = ("__slots__", "__struct_fields__", "__mypyc_attrs__")
+    found = (getattr(base, table, ()) for base in kind.__mro__ for table in tables)
+    return tuple({name for names in found if isinstance(names, tuple | list) for name in names})
+
+
+def _read(item: object, name: str) -> object:
+    try:
+        return getattr(item, name)
+    except (AttributeError, ValueError):  # An empty cell raises ValueError.
+        return _UNSET
+
+
+def _reassign(item: object, saved: dict[str, object]) -> None:
+    for name, value in saved.items():
+        if value is not _UNSET and _read(item, name) is not value:
+            setattr(item, name, value)
+
+
+def _refill_dict(item: dict[object, object], saved: dict[object, object]) -> None:
+    item.clear()
+    item.update(saved)
+
+
+def _refill(item: Any, saved: list[object]) -> None:
+    if not isinstance(item, set):
+        item.clear()
+        item.extend(saved)
+    elif item != set(saved):
+        item.clear()
+        item.update(saved)

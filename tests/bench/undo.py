@@ -1,0 +1,69 @@
+"""Measures how long undo takes in step mode, after two simulated minutes with the default workload.
+
+    python -m tests.bench.undo [--nodes 5] [--seconds 120]
+
+Prints one JSON line per architecture, in CPU seconds. A figure includes the simulation's response and
+the dashboard's next frame. The steps include a long timer and a kill.
+"""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from time import process_time
+from typing import get_args
+
+import msgspec
+
+from cluster.config import SECOND, ArchitectureName
+from cluster.sim.interactive.commands import Setup, WatchResponse
+from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
+from cluster.values.steps import StepCommand
+from tests.bench.figures import figure
+from tests.sim.stepping.support import play
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.view.model import ClusterView
+from tui.view.stepping import StepView
+
+BUDGET_S = 0.5
+STEPS = "put n2 cat new; deliver; fire n2; get n3 cat; kill n1; fire client; get n2 cat; deliver"
+
+
+def undo_times(architecture: ArchitectureName, nodes: int, seconds: int) -> list[float]:
+    session = WatchSession(Setup(1, nodes, architecture=architecture))
+    simulation = session.simulation
+    simulation.world.run(START + 5 * SECOND)
+    view = fold(ClusterView(), simulation.take_facts())
+    for second in range(5, seconds + 1):
+        simulation.world.run(START + second * SECOND)
+        simulation.take_facts()
+    times = []
+    for _ in range(play(simulation, f"step; {STEPS}").steps):
+        began = process_time()
+        encoded = msgspec.msgpack.encode(session.handle_command(StepCommand("back")))
+        state = msgspec.msgpack.decode(encoded, type=WatchResponse).stepping
+        assert state is not None
+        paint_screen("flow", Scene(view, view.at, stepping=StepView(state)), 120, 36)
+        times.append(process_time() - began)
+    return times
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description="Measure undo in step mode.")
+    parser.add_argument("--nodes", type=int, default=5)
+    parser.add_argument("--seconds", type=int, default=120)
+    options = parser.parse_args()
+    kept = [
+        figure(
+            f"undo, {name}", undo_times(name, options.nodes, options.seconds), "s", budget=BUDGET_S
+        )
+        for name in get_args(ArchitectureName)
+    ]
+    return 0 if all(kept) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

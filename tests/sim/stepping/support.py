@@ -1,0 +1,46 @@
+"""Drives an interactive simulation with typed commands."""
+
+from __future__ import annotations
+
+from cluster.config import SECOND, ArchitectureName
+from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.interactive.session import WatchedWorld
+from cluster.sim.simulator import START
+from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
+from cluster.values.steps import StepState, parse_step
+
+
+def action(simulation: WatchedWorld, line: str) -> UserAction:
+    """Parse `put NODE KEY VALUE`, `get NODE KEY`, a fault or a step command."""
+    verb, *words = line.split()
+    if verb == "put" or verb == "get":
+        node, key, *value = words
+        number = len(simulation.done) + 1
+        return ManualRequest(number, verb, NodeId(node), key.encode(), "".join(value).encode())
+    return ManualFault(ORDERS[verb], ",".join(words)) if verb in ORDERS else parse_step(line)
+
+
+def play(simulation: WatchedWorld, script: str) -> StepState:
+    """Perform commands that are separated by semicolons, and return the state of step mode."""
+    for line in script.split(";"):
+        simulation.act(action(simulation, line))
+    state = simulation.stepper.state()
+    assert state is not None
+    return state
+
+
+def stepping(
+    architecture: ArchitectureName = "masterless", seed: int = 1, answers_per_s: float = 0
+) -> WatchedWorld:
+    """Return five nodes in step mode that store cat = old. Without a master, its owners are n4, n5
+    and n3.
+    """
+    simulation = WatchedWorld(Setup(seed, 5, "calm", 0, 0, architecture, answers_per_s))
+    simulation.world.run(START + 4 * SECOND)
+    simulation.act(action(simulation, "put n4 cat old"))
+    simulation.world.run(START + 5 * SECOND)
+    simulation.requests.take_results()
+    play(simulation, "step")
+    return simulation

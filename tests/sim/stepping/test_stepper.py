@@ -1,0 +1,293 @@
+"""Step mode, judged by the simulator's own packets, inputs and disks."""
+
+from __future__ import annotations
+
+import re
+from random import Random
+from typing import get_args
+
+import pytest
+
+from cluster.config import SECOND, ArchitectureName
+from cluster.effects import Send
+from cluster.inputs import Input, LinkClosed, Received
+from cluster.messages import KINDS, WriteResponse
+from cluster.node import Node
+from cluster.sim.interactive.commands import Play, Rewind, Setup
+from cluster.sim.interactive.manual_faults import FaultRefusedError
+from cluster.sim.interactive.session import WatchedWorld, WatchSession
+from cluster.sim.simulator import START
+from cluster.store.ring import partition_of
+from cluster.values.steps import StepCommand, StepState, parse_step
+from tests.sim.stepping.support import action, play, stepping
+
+ARCHITECTURES = get_args(ArchitectureName)
+WIRE_NAMES = {
+    "forward": ("forward", "relay"), "result": ("forwarded", "relayed"), "read": ("replicaread",),
+    "write": ("replicawrite", "accept"), "ack": ("replicawritten", "accepted"), "ping": ("ping",),
+    "value": ("replicavalue",), "repair": ("replicawrite",), "hint": ("replicawrite",),
+    "ping-ack": ("ack",), "ping-req": ("pingreq",), "nack": ("nack",), "heartbeat": ("herald",),
+    "heartbeat-ack": ("heed",),
+}  # fmt: skip
+NODES = r"(n\d(?: \([^)]*\))?(?:(?:, | and )n\d(?! stored| sent| marked)(?: \([^)]*\))?)*)"
+
+
+def waiting(state: StepState) -> list[tuple[str, str, str]]:
+    return [(message.sender, message.receiver, message.kind) for message in state.messages]
+
+
+def on_disk(simulation: WatchedWorld) -> dict[str, tuple[str, ...]]:
+    partition = partition_of(b"cat", simulation.world.config.ring.partitions)
+    hosts = simulation.world.hosts.items()
+    records = {
+        name: host.disk.durable.records.get(partition, {}).get(b"cat") for name, host in hosts
+    }
+    return {
+        name: tuple(sorted((s.value or b"").decode() for s in record.versions.siblings))
+        for name, record in records.items()
+        if record is not None
+    }
+
+
+def test_time_stands_still_until_a_step() -> None:
+    simulation = stepping()
+    play(simulation, "put n4 cat new; deliver")
+    digest, now = simulation.world.digest(), simulation.world.now
+    assert not simulation.advance(Play(now + SECOND, SECOND))
+    assert (simulation.world.digest(), simulation.world.now) == (digest, now)
+
+
+def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
+    simulation = stepping()
+    state = play(simulation, "put n4 cat a; deliver; deliver n4 n5 write; put n4 cat b")
+    state = play(simulation, "deliver n5 n4 ack; deliver client n4 request")
+    assert [m.behind for m in state.messages if m.receiver == "n3"] == ["", "write cat = a"]
+    with pytest.raises(FaultRefusedError, match="in order"):
+        play(simulation, "deliver n4 n3 write #2")
+    state = play(simulation, "drop n4 n3 write")
+    assert state.sentence == (
+        "You dropped the write from n4 to n3; the n4-n3 connection closed and lost 1 write, which n3 "
+        "and n4 noticed, and n4 sent a write to n1 (a fallback for n3)."
+    )
+    assert ("n4", "n3", "write") not in waiting(state)
+    assert on_disk(simulation)["n3"] == ("old",)
+
+
+def test_held_message_stays_held_until_its_connection_times_out() -> None:
+    simulation = stepping()
+    play(simulation, "put n4 cat new; deliver; hold n4 n3 write")
+    simulation.act(StepCommand("run"))
+    simulation.world.run(simulation.world.now + SECOND // 10)
+    assert on_disk(simulation) == {"n3": ("old",), "n4": ("new",), "n5": ("new",)}
+    state = play(simulation, "step")
+    assert [m.fate for m in state.messages] == ["held"]
+    state = play(simulation, state.fire_command(len(state.timers) - 1).text)
+    assert "the n4-n3 connection timed out" in state.sentence
+    assert ("n4", "n3", "write") not in waiting(state)
+
+
+@pytest.mark.parametrize("ending", ["drop n4 client reply", "hold n4 client reply; fire client"])
+def test_client_without_a_reply_does_not_know_the_outcome(ending: str) -> None:
+    simulation = stepping()
+    state = play(
+        simulation, f"put n4 cat new; deliver; deliver; deliver; deliver; deliver; {ending}"
+    )
+    (result,) = simulation.requests.take_results()
+    assert (result.response, result.write_sent) == (None, True)
+    assert state.progress == "ended with an unknown outcome"
+    assert set(on_disk(simulation).values()) == {("new",)}
+
+
+def test_read_repair_belongs_to_the_read() -> None:
+    simulation = stepping()
+    play(simulation, "put n4 cat new; deliver; hold n4 n3 write; deliver; deliver; deliver")
+    state = play(simulation, "get n5 cat; deliver; hold n5 * read")
+    while not any(message.kind == "repair" for message in state.messages):
+        free = [m for m in state.messages if m.fate == "waiting" and not m.behind]
+        state = play(simulation, "deliver n5 n3 read" if ("n5", "n3", "read") in waiting(state) else "deliver" if free else "fire")  # fmt: skip
+        assert state.steps < 20
+    play(simulation, "deliver n5 n3 repair")
+    assert on_disk(simulation)["n3"] == ("new",)
+
+
+def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:
+    simulation = stepping()
+    state = play(simulation, "probe n1 n2; drop n1 n2 ping; fire")
+    assert [kind for _, _, kind in waiting(state)] == ["ping-req"] * 3
+    assert play(simulation, "fire n1").sentence.endswith("n1 marked n2 as suspect.")
+    state = play(
+        simulation, "back; deliver; deliver * n2 ping; deliver n2 * *; deliver * n1 ping-ack"
+    )
+    assert state.progress == "has ended, and n1 considers it alive"
+
+
+@pytest.mark.parametrize(
+    "line", ["back", "deliver", "fire", "step", "drop n9 n1 write", "drop n1 n1 *", "probe n1 n1"]
+)
+def test_rejected_command_changes_nothing(line: str) -> None:
+    simulation = WatchedWorld(Setup(1, 3))
+    before = play(simulation, "step"), list(simulation.done), simulation.world.digest()
+    with pytest.raises(FaultRefusedError):
+        play(simulation, line)
+    assert (simulation.stepper.state(), simulation.done, simulation.world.digest()) == before
+
+
+@pytest.mark.parametrize(
+    "text", ["step", "fire n1 #2", "probe n1 n2", "drop * client reply cat #3"]
+)
+def test_text_form_is_stable(text: str) -> None:
+    assert parse_step(text).text == text
+
+
+@pytest.mark.parametrize(
+    "text", ["", "drop", "drop n1 n2", "hold n1 n2 letter", "run now", "fire a b"]
+)
+def test_invalid_text_is_rejected(text: str) -> None:
+    with pytest.raises(ValueError, match=r"takes|unknown"):
+        parse_step(text)
+
+
+def test_gate_that_stops_nothing_keeps_the_run() -> None:
+    digests = set()
+    for is_open in (False, True):
+        simulation = WatchedWorld(Setup(3, 3, "kills", 10 * SECOND, rooms=2))
+        simulation.world.run(START + 5_000)
+        if is_open:
+            simulation.stepper.gate.open()
+        simulation.act(action(simulation, "put n1 cat new"))
+        simulation.world.run(START + 9 * SECOND)
+        digests.add(simulation.world.digest())
+    assert len(digests) == 1
+
+
+def test_rewind_repeats_the_choices() -> None:
+    session = WatchSession(Setup(1, 3, rooms=0, answers_per_s=0))
+    while session.handle_command(Play(START + SECOND, SECOND)).behind:
+        pass
+    state = play(
+        session.simulation, "step; put n1 cat new; deliver; drop n1 * write; back; deliver"
+    )
+    now, digest = session.simulation.world.now, session.simulation.world.digest()
+    session.handle_command(Rewind(now))
+    while (response := session.handle_command(Play(now, SECOND))).behind:
+        pass
+    assert (response.stepping, session.simulation.world.digest()) == (state, digest)
+
+
+# --- random choices in every architecture ----------------------------------------------------------
+
+
+class Witness:
+    """Records the inputs and the sent packets of all nodes, independently of step mode."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.inputs: list[tuple[str, Input]] = []
+        self.sent: list[tuple[str, str, str]] = []
+        handle = Node.handle
+
+        def record(node: Node, event: Input, now: int) -> object:
+            effects = handle(node, event, now)
+            self.inputs.append((node.name, event))
+            sends = (effect for effect in effects if isinstance(effect, Send))
+            self.sent += [(node.name, send.to, KINDS[type(send.packet.body)]) for send in sends]
+            return effects
+
+        monkeypatch.setattr(Node, "handle", record)
+
+    def check(
+        self, sentence: str, before: dict[str, tuple[str, ...]], simulation: WatchedWorld
+    ) -> int:
+        """Check every statement of a sentence, and return their number."""
+        after, statements = on_disk(simulation), 0
+        changed = {name for name in after if after[name] != before.get(name)}
+        storing = re.findall(rf"{NODES} stored cat = (\w+(?: \| \w+)*)", sentence)
+        for names, values in storing:
+            for name in re.findall(r"n\d", names):
+                assert after[name] == tuple(sorted(values.split(" | "))), sentence
+                changed.discard(name)
+                statements += 1
+        assert not changed, sentence
+        for match in re.finditer(rf"sent an? ([\w-]+) to {NODES}", sentence):
+            subjects = re.findall(rf"(?:; |, |, and ){NODES} (?:stored|sent|marked)", sentence[: match.end()])  # fmt: skip
+            receivers = re.findall(r"n\d", re.sub(r"\([^)]*\)", "", match[2]))
+            sender = re.findall(r"n\d", subjects[-1])[-1]
+            for receiver in receivers:
+                assert any((sender, receiver, k) in self.sent for k in WIRE_NAMES[match[1]]), (
+                    sentence
+                )
+                statements += 1
+        if match := re.match(r"You delivered the ([\w-]+) from (n\d) to (n\d)", sentence):
+            name, event = self.inputs[0]
+            assert isinstance(event, Received)
+            assert (event.packet.sender, name) == (match[2], match[3]), sentence
+            assert KINDS[type(event.packet.body)] in WIRE_NAMES[match[1]], sentence
+            statements += 1
+        told = {name for name, event in self.inputs if isinstance(event, LinkClosed)}
+        for names in re.findall(rf"which {NODES} noticed", sentence):
+            assert set(re.findall(r"n\d", names)) <= told, sentence
+            statements += 1
+        results = simulation.requests.take_results()
+        written = [r for r in results if isinstance(r.response, WriteResponse) and r.response.outcome == "ok"]  # fmt: skip
+        assert sentence.count(" succeeded") == len(written), sentence
+        return statements + len(written)
+
+
+def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
+    roll, node = rng.random(), f"n{rng.randint(1, 5)}"
+    if roll < 0.04:
+        return f"{'kill' if simulation.world.takes(node) else 'start'} {node}"
+    if roll < 0.14 and state.timers and state.timers[0].node != "client":
+        return "fire"
+    if free := [message for message in state.messages if not message.behind]:
+        return rng.choice(free).command(rng.choices(("deliver", "drop", "hold"), (8, 1, 1))[0]).text
+    if roll < 0.25 and node != "n1" and simulation.world.takes(node):
+        return f"probe {node} n1"
+    return rng.choice((f"put {node} cat v{state.steps}", f"get {node} cat"))
+
+
+def walk(
+    architecture: ArchitectureName, seed: int, steps: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    simulation, witness, rng = stepping(architecture, seed, 10), Witness(monkeypatch), Random(seed)
+    statements = 0
+    for _ in range(steps):
+        state, digest = simulation.stepper.state(), simulation.world.digest()
+        assert state is not None
+        before, line = on_disk(simulation), choose(rng, simulation, state)
+        witness.inputs, witness.sent = [], []
+        stepped = play(simulation, line)
+        statements += witness.check(stepped.sentence, before, simulation)
+        shown = {r.node: tuple(sorted(r.values)) for r in stepped.replicas if r.values}
+        assert not stepped.key or shown == on_disk(simulation)
+        if rng.random() < 0.15:
+            assert (play(simulation, "back"), simulation.world.digest()) == (state, digest), line
+    assert statements >= steps // 2
+    simulation.act(StepCommand("run"))
+    monkeypatch.undo()
+    again = WatchedWorld(simulation.setup)
+    for at, done in simulation.done:
+        again.world.run(at)
+        again.act(done)
+    for each in (simulation, again):
+        each.world.run(each.world.now + SECOND)
+    assert again.world.digest() == simulation.world.digest()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_explanations_and_undo_match_the_simulator(
+    architecture: ArchitectureName, seed: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    walk(architecture, seed, 120, monkeypatch)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("architecture", ARCHITECTURES)
+def test_delivering_everything_completes_a_write_and_a_read(architecture: ArchitectureName) -> None:
+    simulation = stepping(architecture, answers_per_s=40)
+    for line, result in (("put n2 cat new", "succeeded"), ("get n3 cat", "returned new")):
+        state = play(simulation, line)
+        while state.messages:
+            state = play(simulation, "deliver")
+        assert state.progress == result

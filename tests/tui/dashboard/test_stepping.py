@@ -1,0 +1,86 @@
+"""Step mode in the dashboard: its keys, its commands and its screen."""
+
+from __future__ import annotations
+
+from typing import get_args
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import ArchitectureName
+from cluster.sim.interactive.commands import Setup
+from tests.sim.stepping.support import play, stepping
+from tests.tui.dashboard.test_app import see, see_text, shown
+from tui.commands import InvalidCommandError, completions, parse_command
+from tui.dashboard.actions import FaultInjector
+from tui.dashboard.app import MasterlessApp
+from tui.dashboard.feed import FactSink, FactSource
+from tui.dashboard.options import DashboardOptions
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.sources.simulated import SimSource
+from tui.view.model import ClusterView
+from tui.view.stepping import StepView
+
+
+def test_commands_are_offered_only_in_a_simulation() -> None:
+    view = ClusterView()
+    assert completions("dro", view, can_inject_faults=True) == ()
+    assert completions("dro", view, can_inject_faults=True, can_step=True) == ("drop",)
+    assert completions("drop * * wr", view, can_inject_faults=True) == ("drop * * write",)
+    with pytest.raises(InvalidCommandError, match="FROM TO KIND"):
+        parse_command("drop n1", view)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("architecture", get_args(ArchitectureName))
+def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
+    architecture: ArchitectureName,
+) -> None:
+    simulation = stepping(architecture)
+    scene = Scene(fold(ClusterView(), simulation.take_facts()), simulation.world.now)
+    for line in ("put n2 cat new", "deliver", "deliver", "drop * * *", "kill n1"):
+        state = play(simulation, line)
+        scene = replace(scene, stepping=StepView(state))
+        lines = paint_screen("flow", scene, 80, 24).lines()
+        text = " ".join(" ".join(line.strip("│").split()) for line in lines)
+        assert state.sentence in text
+        assert all(f"{m.sender} → {m.receiver}" in text for m in state.messages)
+        assert all(f"│ {replica.node} " in "\n".join(lines) for replica in state.replicas)
+        for size in ((40, 12), (60, 20), (120, 36), (200, 60)):
+            assert "STEP" in paint_screen("flow", scene, *size).lines()[1]
+
+
+@pytest.mark.slow
+async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
+    source = SimSource(Setup(1, 3, rooms=0, answers_per_s=0), 20.0)
+
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
+        return source, source
+
+    options = DashboardOptions(title="sim", store=source, steps=source)
+    app = MasterlessApp(begin, options, now=lambda view: max(source.now, view.at), clockwork=source, environ={})  # fmt: skip
+    source.on_step = app.steps.sync
+    try:
+        async with app.run_test(size=(80, 24)) as pilot:
+            await see(pilot, lambda: app.feed.view.load is not None)
+            await pilot.press("d")
+            await see_text(pilot, "STEP 0")
+            app.command_line.run_command("put cat new")
+            await see_text(pilot, "STEP 1")
+            await pilot.press("enter", "x")
+            await see_text(pilot, "You dropped the write")
+            await pilot.press("backspace", "h")
+            await see_text(pilot, "You held the write")
+            assert "STEP 3" in shown(app)
+            view, now = app.feed.view, source.now
+            app.command_line.run_command("kill n2")
+            await see(pilot, lambda: app.feed.view.nodes["n2"].process == "gone")
+            await pilot.press("backspace")
+            await see(pilot, lambda: app.feed.view is view)
+            assert source.now == now
+            await pilot.press("space")
+            await see(pilot, lambda: app.steps.view is None and source.now > now)
+    finally:
+        await source.stop()

@@ -1,0 +1,146 @@
+"""The panels of step mode that list the choices, explain the selected one and show the replicas."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final, NamedTuple
+
+from cluster.values.steps import CLIENT, StepMessage, StepState
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, fit, paint_panel
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.chrome.footer import format_key_label
+from tui.screens.panels.wrapping import wrap
+from tui.status.details.key_detail import format_context
+from tui.view.format import counted
+from tui.view.stepping import CHOICE_TARGET, StepView
+from tui.view.text_width import text_width
+
+HOW_TO_START: Final = (
+    "Press w to write a key, or type :get KEY or :probe n1 n2. "
+    "A read or a write goes through the selected node."
+)
+
+
+class _Row(NamedTuple):
+    text: str
+    role: str = ""
+    suffix: str = ""
+    choice: int | None = None
+
+
+def _message_row(message: StepMessage, choice: int | None) -> _Row:
+    state = "held" if message.fate == "held" else "blocked" if message.behind else ""
+    text = f"{message.sender} → {message.receiver}  {message.kind if choice is None else message.label}"
+    return _Row(text, "muted" if choice is None else "", state, choice)
+
+
+def _choice_rows(steps: StepView) -> list[_Row]:
+    state = steps.state
+    rows = [_message_row(message, index) for index, message in enumerate(state.messages)]
+    rows += [_Row("TIMERS", "muted")] * bool(state.timers)
+    for index, timer in enumerate(state.timers, len(state.messages)):
+        rows.append(_Row(timer.label, "", f"+{timer.remaining_us / 1e6:.2f} s", index))
+    if not state.background:
+        return rows
+    heading = _Row(f"BACKGROUND  {counted(len(state.background), 'message')}", "muted", "g shows")
+    if not steps.shows_background:
+        return [*rows, heading]
+    repeats = Counter(_message_row(message, None) for message in state.background)
+    others = (row._replace(text=f"{n}x {row.text}") if n > 1 else row for row, n in repeats.items())
+    return [heading._replace(suffix="g hides"), *others, *rows]
+
+
+def paint_choices(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+    """Draw the messages in flight and the timers. The list scrolls to keep the selection in view."""
+    rows, height = _choice_rows(steps), max(0, box.height - 2)
+    position = next((i for i, row in enumerate(rows) if row.choice == steps.selected), 0)
+    first = 0 if steps.shows_background and not steps.selected else max(0, position + 1 - height)
+    hidden = len(rows) - height
+    legend = [[(f"{hidden} more", "notice")]] if hidden > 0 else []
+    status = format_key_label("↑↓ choose", scene) if steps.choices else ""
+    area = paint_panel(
+        frame, box, "In flight", status=[status], status_role="accent", legend=legend
+    )
+    if not steps.choices:
+        rows[:0] = [_Row(line, "muted") for line in wrap(HOW_TO_START, max(10, area.width))]
+    for y, row in enumerate(rows[first : first + area.height], area.y):
+        selected = row.choice == steps.selected
+        bg = "selected.bg" if selected else ""
+        frame.text(area.x - 1, y, SETS[scene.glyphs].here * selected, "title", bg=bg)
+        frame.text(area.x, y, " " * (area.width + 1), bg=bg)
+        text = fit(row.text, area.width - len(row.suffix) - bool(row.suffix))
+        frame.text(area.x, y, text, "title" if selected else row.role, bg=bg, bold=selected)
+        frame.right(area.right, y, row.suffix, "warn" if row.suffix.isalpha() else "muted", bg=bg)
+        if row.choice is not None:
+            frame.hit(area.x, y, area.width, 1, f"{CHOICE_TARGET}{row.choice}")
+
+
+def paint_selected(frame: Frame, steps: StepView, box: Box) -> None:
+    """Draw the content of the selected message, or the effect of the selected timer."""
+    choice, details = steps.choice, ()
+    if isinstance(choice, StepMessage):
+        transport = "over TCP" if choice.tcp else "over UDP"
+        area = paint_panel(frame, box, "Message", subtitle=f"{choice.kind}, {transport}")
+        details = (("from, to", f"{choice.sender} → {choice.receiver}"), *choice.details)
+        details, text = details[len(details) > area.height :], _transport_rule(choice)
+    elif choice is not None:
+        area = paint_panel(frame, box, "Timer", subtitle=f"on {choice.node}")
+        text = (
+            f"Enter lets {choice.remaining_us / 1e6:.2f} s pass, until {choice.label}. "
+            "Earlier timers fire too, and the listed messages keep waiting."
+        )
+    else:
+        area = paint_panel(frame, box, "Message")
+        text = "No message is waiting."
+    for y, (name, value) in enumerate(details[: area.height], area.y):
+        frame.text(area.x, y, name, "muted")
+        frame.text(area.x + 10, y, fit(value, area.width - 10))
+    lines, room = wrap(text, max(10, area.width)), area.height - len(details)
+    if len(lines) <= room or not details:
+        top = area.y + len(details) + (bool(details) and len(lines) < room)
+        for y, line in enumerate(lines[:room], top):
+            frame.text(area.x, y, line, "muted")
+
+
+def _transport_rule(message: StepMessage) -> str:
+    if message.behind:
+        return f"TCP keeps it behind: {message.behind}"
+    if CLIENT in (message.sender, message.receiver):
+        return "Dropping it closes the client's connection."
+    if message.tcp:
+        return "A drop closes the connection, and a hold blocks it."
+    return "Neither node notices if it is dropped."
+
+
+def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> None:
+    """Draw what each replica has on disk. A narrow panel omits the versions first."""
+    replicas, glyphs = state.replicas, SETS[scene.glyphs]
+    newest = sum(replica.newest for replica in replicas)
+    verb = "has" if newest == 1 else "have"
+    stored = any(replica.context for replica in replicas)
+    count = f"{newest} of {len(replicas)}"
+    area = paint_panel(
+        frame,
+        box,
+        f"Replicas of {fit(state.key, 16)}" if state.key else "Replicas",
+        subtitle="what each node has on disk",
+        status=(f"{count} {verb} the newest value", f"{count} newest") if stored else (),
+        status_role="good" if newest == len(replicas) else "warn",
+    )
+    values = [fit(" | ".join(r.values) or "no value", area.width // 4) for r in replicas]
+    versions = [fit(format_context(r.context), area.width // 4) for r in replicas]
+    value_x = area.x + max((len(r.node) for r in replicas), default=0) + 2
+    version_x = value_x + max(map(text_width, values), default=0) + 2
+    note_x = version_x + (max(map(len, versions), default=0) + 2) * (area.width >= 60)
+    for y, replica, value, version in zip(range(area.y, area.bottom), replicas, values, versions, strict=False):  # fmt: skip
+        frame.text(area.x, y, replica.node, "title", bold=True)
+        frame.text(value_x, y, value, "title" if replica.values else "muted")
+        frame.text(version_x, y, version * (note_x > version_x), "muted")
+        mark, word = (glyphs.yes, "newest") if replica.newest else (glyphs.suspect, "stale")
+        note = ", ".join(filter(None, (word * stored, replica.note)))
+        if len(note) + 2 > area.right - note_x:
+            note = replica.note
+        text = fit(f"{mark} {note}" if stored else note, area.right - note_x)
+        frame.text(note_x, y, text, "good" if replica.newest else "warn")

@@ -1,0 +1,79 @@
+"""The Messages tab in step mode: the sequence so far, the choices, the replicas and the last step."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.steps import StepState
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.scene import Scene
+from tui.screens.chrome.layout import body_box
+from tui.screens.chrome.painter import paint_tab_row, paint_timeline_and_footer
+from tui.screens.chrome.verdict_bar import ROW
+from tui.screens.panels.wrapping import wrap
+from tui.screens.stepping.panels import paint_choices, paint_replicas, paint_selected
+from tui.screens.stepping.sequence import paint_sequence
+from tui.view.stepping import StepView
+
+SENTENCE_ROWS_MAX: Final = 5
+_SIDE_COLUMNS: Final = (38, 44)
+"""Width of the list of choices on a narrow and on a wide terminal."""
+_WIDE: Final = 110
+_TALL: Final = 27
+"""Height of the body from which the replicas get a row of panels of their own."""
+
+
+def paint(scene: Scene, width: int, height: int) -> Frame:
+    frame, steps = Frame(width, height), scene.stepping
+    assert steps is not None
+    box = _paint_sentence(frame, body_box(width, height), steps.state, titled=True)
+    side = min(_SIDE_COLUMNS[width >= _WIDE], width)
+    replica_rows = min(len(steps.state.replicas) + 2, box.height // 2) * bool(steps.state.replicas)
+    if body_box(width, height).height >= _TALL:
+        box, replicas = box.split_bottom(replica_rows)
+        left, right = box.split_left(width - side)
+    else:
+        left, right = box.split_left(width - side)
+        left, replicas = left.split_bottom(replica_rows)
+    paint_sequence(frame, scene, steps, left)
+    paint_replicas(frame, scene, steps.state, replicas)
+    choices, selected = right.split_bottom(min(12, right.height // 2))
+    paint_choices(frame, scene, steps, choices)
+    paint_selected(frame, steps, selected)
+    paint_tab_row(frame, scene, "flow")
+    paint_banner(frame, steps)
+    paint_timeline_and_footer(frame, scene, "flow")
+    return frame
+
+
+def paint_compact(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw only the choices, the replicas and the last step, for a box of about 80 by 11 cells."""
+    if (steps := scene.stepping) is not None:
+        box = _paint_sentence(frame, box, steps.state, titled=False)
+        left, right = box.split_left(box.width // 2)
+        paint_choices(frame, scene, steps, left)
+        paint_replicas(frame, scene, steps.state, right)
+
+
+def paint_banner(frame: Frame, steps: StepView) -> None:
+    """Draw the status row, with the state of the latest operation."""
+    state = steps.state
+    frame.text(0, ROW, " " * frame.width, bg="warn.bg")
+    x = paint_badge(frame, 0, ROW, f"STEP {state.steps}", "warn") + 1
+    status = f"{state.operation} {state.progress}." if state.operation else "Step mode is on."
+    status = status.replace("the probe", "The probe", status.startswith("the probe"))
+    x = frame.text(x, ROW, fit(status, frame.width - x - 1), "title", bg="warn.bg", bold=True)
+    hints = (" Time stands still until your next step.", " Time stands still.")
+    frame.text(x, ROW, first_fitting(hints, frame.width - x - 1), bg="warn.bg")
+
+
+def _paint_sentence(frame: Frame, box: Box, state: StepState, *, titled: bool) -> Box:
+    """Draw the explanation of the last step at the bottom of `box`, and return the rest of the box."""
+    rows = max(1, min(SENTENCE_ROWS_MAX, box.height // 3))
+    lines = wrap(state.sentence, max(10, box.width - 4), max_lines=rows, break_on_hyphens=False)
+    rest, area = box.split_bottom(max(2, len(lines)) + 2 * titled)
+    area = paint_panel(frame, area, "Last step") if titled else area.inset(2, 0)
+    for y, line in enumerate(lines[: area.height], area.y):
+        frame.text(area.x, y, line)
+    return rest

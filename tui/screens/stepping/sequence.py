@@ -1,0 +1,79 @@
+"""The sequence diagram of step mode, with the messages that have been sent so far."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.facts import Fact, MessageSent
+from cluster.values import steps as values
+from cluster.values.members import NOBODY, NodeId
+from cluster.values.steps import RESPONSE_KINDS, StepMessage, StepNote
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.scene import Scene
+from tui.screens.messages.sequence_diagram import LANE_GAP_MIN, DiagramStyle, Lane, paint_diagram
+from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+from tui.view.stepping import StepView
+
+_NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
+"""The fact of every row. A diagram reads facts only for its times, which step mode doesn't show."""
+_ROLES: Final = {"delivered": "accent", "dropped": "bad", "lost": "bad"}
+
+
+def _lane_name(name: str) -> NodeId:
+    return CLIENT if name == values.CLIENT else NodeId(name)
+
+
+def _row(entry: StepMessage | StepNote) -> SequenceRow:
+    if isinstance(entry, StepNote):
+        node = NodeId(entry.node)
+        return SequenceRow(_NO_FACT, "note", node, node, (entry.text, "stored"), "good", "", ())
+    fate = f" ({entry.fate})" if entry.fate in ("held", "dropped", "lost") else ""
+    return SequenceRow(
+        _NO_FACT,
+        "reply" if entry.kind in RESPONSE_KINDS else "request",
+        _lane_name(entry.sender),
+        _lane_name(entry.receiver),
+        (entry.label + fate, entry.kind + fate, entry.kind, entry.kind[:3]),
+        _ROLES.get(entry.fate, "warn"),
+        "",
+        (),
+        lost=entry.fate in ("dropped", "lost"),
+        in_flight=entry.fate not in _ROLES,
+    )
+
+
+def _lanes(scene: Scene, rows: list[SequenceRow], width: int) -> list[Lane]:
+    """Return the lifelines that fit. The selected node and the latest participants come first, and
+    the other nodes are added only if they leave room for the labels.
+    """
+    recent = (name for row in reversed(rows) for name in (row.source, row.target))
+    wanted = dict.fromkeys([*filter(None, [scene.selected]), *recent])
+    if len(wanted.keys() | scene.view.nodes.keys()) <= (width - 5) // LANE_GAP_MIN + 1:
+        wanted |= dict.fromkeys(scene.view.nodes)
+    names = list(wanted)[: max(1, (width - 5) // (LANE_GAP_MIN - 2) + 1)]
+    lanes = []
+    for name in sorted(names, key=lambda name: (len(name), name)):
+        process = node.process if (node := scene.view.nodes.get(name)) else ""
+        state = "down" if process == "gone" else "doubtful" if process == "paused" else "up"
+        lanes.append(Lane(name, state if name else "client"))
+    return lanes
+
+
+def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+    state = steps.state
+    area = paint_panel(
+        frame,
+        box,
+        "Sequence",
+        status=[f"{scene.selected} selected"] if scene.selected else (),
+        status_role="accent",
+        legend=[[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]],
+    )
+    rows = [_row(entry) for entry in state.history]
+    diagram = SequenceDiagram(tuple(rows), {}, frozenset())
+    chosen = next((i for i, entry in enumerate(state.history) if entry == steps.choice), None)
+    last = len(rows) - 1
+    focus = chosen if chosen is not None and chosen <= last - area.height + 1 else last
+    style = DiagramStyle(focus, chosen, ascii=scene.glyphs == "ascii")
+    paint_diagram(frame, area, diagram, _lanes(scene, rows, area.width), style)
