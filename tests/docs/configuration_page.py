@@ -10,7 +10,7 @@ from tests.docs.markdown import code_list, page, table
 from tui.cli.settings import CHOICES
 
 SETTINGS = {
-    "theme": "Selects the color theme. The default is `light` in a light terminal, and `dark` otherwise.",
+    "theme": "Selects the colour theme. The default is `light` in a light terminal, and `dark` otherwise.",
     "glyphs": "Selects the characters that diagrams are drawn with. The default is `unicode` in a UTF-8 locale, and `ascii` otherwise.",
     "motion": "Controls animations. The default is `full`.",
 }
@@ -26,35 +26,29 @@ VARIABLES = {
     "MASTERLESS_TOKEN_FILE": "For the `node` command, the default of `--token-file`. Other commands send the last token in this file to the nodes.",
     "MASTERLESS_SECRET_FILE": "The default of the `--secret-file` option of the `node` command.",
     "MASTERLESS_TLS": "If this variable is not empty, commands connect to all nodes with HTTPS. An `https://` address has the same effect.",
+    "MASTERLESS_NODE": "masterless sets this variable to the number of each Elixir node that it starts.",
+    "MASTERLESS_NODES": "masterless sets this variable to the comma-separated names of those Elixir nodes.",
     "SSL_CERT_FILE": "A file with the CA certificates that commands and clients trust.",
     **{f"MASTERLESS_{key.upper()}": f"Overrides `{key}` in the configuration file." for key in CHOICES},
     "XDG_CONFIG_HOME": "The directory that contains `masterless/config.toml`.",
-    "NO_COLOR": "If this variable is set, the output has no colors.",
+    "NO_COLOR": "If this variable is set, the output has no colours.",
     "TERM": "The terminal type. If it is `dumb`, commands print lines of text instead of opening the dashboard.",
-    "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colors.",
-    "COLORFGBG": "The terminal's colors. The dashboard uses them to choose a theme if the terminal doesn't report its background color.",
+    "COLORTERM": "If this variable is `truecolor` or `24bit`, the dashboard uses 24-bit colours.",
+    "COLORFGBG": "The terminal's colours. The dashboard uses them to choose a theme if the terminal doesn't report its background colour.",
     "TEXTUAL_ANIMATIONS": "If this variable is `none`, the dashboard reduces its animations.",
     "PAGER": "The program that `help` uses to display long pages.",
-    "REDISCLI_AUTH": "The password for Redis Cluster or Valkey, if you don't pass `--password-file`.",
-    "ETCDCTL_USER": "The etcd user name, optionally followed by a colon and the password.",
-    "ETCDCTL_PASSWORD": "The password for etcd, if you don't pass `--password-file`.",
-    "ETCDCTL_CACERT": "The file with the CA certificate of an etcd cluster.",
-    "ETCDCTL_CERT": "The file with the client certificate for etcd.",
-    "ETCDCTL_KEY": "The file with the private key of the client certificate for etcd.",
-    "CASSANDRA_USER": "The name of a Cassandra role, optionally followed by a colon and the password.",
-    "CASSANDRA_PASSWORD": "The password for Cassandra, if you don't pass `--password-file`.",
-    "CASSANDRA_CACERT": "The file with the CA certificate of a Cassandra cluster.",
-    "CASSANDRA_CERT": "The file with the client certificate for Cassandra.",
-    "CASSANDRA_KEY": "The file with the private key of the client certificate for Cassandra.",
-    "COUCHDB_USER": "The name of a CouchDB server admin, optionally followed by a colon and the password.",
-    "COUCHDB_PASSWORD": "The password for CouchDB, if you don't pass `--password-file`.",
-    "COUCHDB_CACERT": "The file with the CA certificate of a CouchDB cluster.",
-    "COUCHDB_CERT": "The file with the client certificate for CouchDB.",
-    "COUCHDB_KEY": "The file with the private key of the client certificate for CouchDB.",
+    "REDISCLI_AUTH, ETCDCTL_PASSWORD, CASSANDRA_PASSWORD, COUCHDB_PASSWORD": "The password for Redis or Valkey, etcd, Cassandra or CouchDB, if you don't pass `--password-file`.",
+    "ETCDCTL_USER, CASSANDRA_USER, COUCHDB_USER": "The user name for that system, optionally followed by a colon and the password.",
+    "ETCDCTL_CACERT, CASSANDRA_CACERT, COUCHDB_CACERT": "The file with the CA certificate of that system.",
+    "ETCDCTL_CERT, CASSANDRA_CERT, COUCHDB_CERT": "The file with the client certificate for that system.",
+    "ETCDCTL_KEY, CASSANDRA_KEY, COUCHDB_KEY": "The file with the private key of that client certificate.",
     "ERL_EPMD_PORT": "The port of the Erlang port mapper, epmd (default: 4369).",
 }  # fmt: skip
-INTERNAL_VARIABLES = ("MASTERLESS_PROG", "MASTERLESS_MISSING", "MASTERLESS_REPAIRED")
-"""Variables through which demo.sh and masterless.py communicate."""
+INTERNAL_VARIABLES = (
+    "MASTERLESS_PROG", "MASTERLESS_MISSING", "MASTERLESS_REPAIRED",
+    "MASTERLESS_DIRECTORY", "MASTERLESS_NAME", "MASTERLESS_READY",
+)  # fmt: skip
+"""Variables that masterless sets for demo.sh and for its own child processes."""
 
 INTRODUCTION = """
 This page describes the configuration file, the environment variables and the timing profiles of a node.
@@ -136,7 +130,10 @@ def render() -> str:
         CLUSTERS,
         table(("Key", "Description"), [(f"`{k}`", text) for k, text in CLUSTER_SETTINGS.items()]),
         ENVIRONMENT,
-        table(("Variable", "Description"), [(f"`{k}`", text) for k, text in VARIABLES.items()]),
+        table(
+            ("Variable", "Description"),
+            [(code_list(k.split(", ")), text) for k, text in VARIABLES.items()],
+        ),
         PROFILES,
         table(("Parameter", "`demo`", "`lan`", "Description"), _parameters()),
     )

@@ -43,6 +43,13 @@ Any operation can also fail for a general reason, such as a missing token or an 
 """
 
 
+MAIN_OBJECTS = (
+    "Error", "WriteResult", "Siblings", "Sibling", "RoomResult", "FencingToken", "TopicMessage",
+    "Command", "Fault",
+)  # fmt: skip
+"""The objects that the page describes. The others are only in the OpenAPI file."""
+
+
 def render() -> str:
     operations = served_operations()
     uses = Counter(
@@ -62,7 +69,8 @@ def render() -> str:
         "## Response headers",
         table(("Header", "Description"), [(f"`{k}`", text) for k, text in TEXT["headers"].items()]),
         "## JSON objects",
-        *(block for name, fields in TEXT["schemas"].items() for block in _object(name, fields)),
+        "The [OpenAPI file](openapi.yaml) describes these objects and all others.",
+        *(block for name in MAIN_OBJECTS for block in _object(name, TEXT["schemas"][name])),
         ERROR_NOTES,
         table(("Code", "Status", "Meaning"), errors),
     )
@@ -117,4 +125,6 @@ def _type(name: str) -> str:
         return f"{_type(name[:-1])}, optional"
     if name.startswith("["):
         return "array" if name == "[any]" else f"array of {_type(name[1:-1])}"
-    return f"[{name}](#{anchor(name)})" if name in TEXT["schemas"] else name.replace("|", " or ")
+    if name in TEXT["schemas"]:
+        return f"[{name}]({f'#{anchor(name)}' if name in MAIN_OBJECTS else 'openapi.yaml'})"
+    return name.replace("|", " or ")

@@ -10,7 +10,7 @@ from typing import Any
 
 import masterless
 from tests.docs import source
-from tests.docs.markdown import fenced, page, table
+from tests.docs.markdown import code_list, fenced, page, table
 
 INTRODUCTION = """
 This page lists every name that `import masterless` provides. For examples, read
@@ -28,8 +28,23 @@ returns an [`AsyncSubscription`](#asyncsubscription). Close the subscriptions be
 MAIN_ATTRIBUTES = {
     "ClusterView": ("at", "nodes", "events", "incidents", "troubles", "observed"),
     "NodeView": ("window", "connected", "reported_at", "beliefs", "transfers", "rule", "extras"),
+    "Finding": ("code", "subcode", "severity", "alarm", "impact", "cause", "next_step", "nodes", "since"),
+    "Incident": ("subjects", "removed", "returned"),
+    "IncidentStage": (),
+    "Milestone": (),
+    "Config": (),
+}  # fmt: skip
+"""The only attributes that the page describes for these classes. It lists the names of the others."""
+DESCRIBED_IN = {
+    "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
+    "IncidentStage": "[The stage object](status.md#stage-object) describes the stored fields.",
+    "Milestone": "[The milestone object](status.md#milestone-object) describes the stored fields.",
+    "Config": "[Configuration](configuration.md#profiles) describes the main parameters.",
 }
-"""The attributes that the page describes. The other attributes of these classes serve the dashboard."""
+SAME_AS_LOCAL_CLUSTER = (
+    "wait_until_ready", "kill", "wipe", "start", "pause", "resume", "split", "heal", "add",
+)  # fmt: skip
+"""The methods of `Simulation` that the page describes only for `LocalCluster`."""
 
 
 def render() -> str:
@@ -62,13 +77,17 @@ def _section(target: Any) -> Iterator[str]:
         yield fenced(source.signature(methods["__init__"], name))
         yield _doc(methods["__init__"])
     attributes = [each for node in nodes for each in source.attributes(node)]
-    if main := MAIN_ATTRIBUTES.get(name):
+    if (main := MAIN_ATTRIBUTES.get(name)) is not None:
         attributes = [
             a if a.name in main else a._replace(annotation="", doc="") for a in attributes
         ]
     yield from _attributes(attributes)
-    if main:
-        yield "The source file `tui/view/model.py` documents the other attributes."
+    if main is not None:
+        path = f"{target.__module__.replace('.', '/')}.py"
+        yield DESCRIBED_IN.get(name, f"The source file `{path}` documents the other attributes.")
+    if name == "Simulation":
+        yield f"The methods {code_list(SAME_AS_LOCAL_CLUSTER)} work like those of [`LocalCluster`](#localcluster)."
+        methods = {key: each for key, each in methods.items() if key not in SAME_AS_LOCAL_CLUSTER}
     for method in methods.values():
         if not method.name.startswith("_") and not source.is_property(method):
             yield f"### {name}.{method.name}"

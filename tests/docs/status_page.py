@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import re
 import tomllib
 from collections.abc import Iterable, Iterator
 from pathlib import Path
@@ -11,7 +13,7 @@ import msgspec
 from msgspec import inspect as types
 
 from cluster.values.findings import AlarmCode, NoticeCode, StatementCode
-from tests.docs.markdown import page, table
+from tests.docs.markdown import anchor, page, table
 from tui.cli import errors
 from tui.cli.text.status_report import UNANSWERED, Status
 from tui.status.health.causes import Cause
@@ -32,6 +34,12 @@ OBJECT_NAMES = {
     "unverified": "skipped check", "without": "prediction", "failures": "failure", "addresses": "address",
 }  # fmt: skip
 """The name of the object type in each field that contains objects."""
+
+SCHEMA_ONLY = (
+    "process", "application", "supervised process", "group", "named ring", "link", "named process",
+    "recovery", "measured stage", "restart",
+)  # fmt: skip
+"""The objects with details of external systems, which only the JSON Schema describes."""
 
 INTRODUCTION = """
 This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of
@@ -77,6 +85,7 @@ FIELDS = """
 
 The `status --json` command prints one status object. Times are in microseconds since the Unix epoch.
 If a node isn't reporting, the fields that only the node itself can supply are null.
+The [JSON Schema](status.schema.json) describes all objects, including those that only external systems report.
 """
 
 
@@ -101,8 +110,23 @@ def render() -> str:
         NOTICES,
         _codes("Code", "notice", sorted((*get_args(NoticeCode), *get_args(StatementCode)))),
         FIELDS,
-        *_objects("status", msgspec.inspect.type_info(Status), set()),
+        *(
+            block
+            for name, struct in _objects().items()
+            if name not in SCHEMA_ONLY
+            for block in _object_section(name, struct)
+        ),
     )
+
+
+def render_schema() -> str:
+    """Return the JSON Schema of the status object, with a description of every field."""
+    schema = msgspec.json.schema(Status)
+    for name, struct in _objects().items():
+        definition = schema["$defs"][struct.cls.__name__]
+        for key, text in _field_descriptions(name, struct).items():
+            definition["properties"][key]["description"] = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", text)
+    return json.dumps(schema, indent=2) + "\n"
 
 
 def _descriptions(descriptions: dict[str, str], names: Iterable[str]) -> dict[str, str]:
@@ -118,21 +142,38 @@ def _codes(heading: str, section: str, codes: Iterable[str]) -> str:
     return table((heading, "Meaning"), [(f"`{code}`", text) for code, text in descriptions.items()])
 
 
-def _objects(name: str, struct: types.StructType, listed: set[str]) -> Iterator[str]:
-    """Yield the section of an object type, followed by those of the types that it contains."""
-    if name in listed:
-        return
-    listed.add(name)
+def _objects() -> dict[str, types.StructType]:
+    """Return the object types by name. Each type is followed by the types that it contains."""
+    objects: dict[str, types.StructType] = {}
+
+    def visit(name: str, struct: types.StructType) -> None:
+        objects[name] = struct
+        for field in struct.fields:
+            inner = getattr(field.type, "item_type", None) or _variants(field.type)[0]
+            if isinstance(inner, types.StructType) and not inner.array_like:
+                is_supervised = name == "application"
+                visit(
+                    "supervised process" if is_supervised else OBJECT_NAMES[field.encode_name],
+                    inner,
+                )
+
+    visit("status", msgspec.inspect.type_info(Status))
+    return objects
+
+
+def _field_descriptions(name: str, struct: types.StructType) -> dict[str, str]:
+    return _descriptions(TEXT["field"][name], (field.encode_name for field in struct.fields))
+
+
+def _object_section(name: str, struct: types.StructType) -> Iterator[str]:
     fields = {field.encode_name: field.type for field in struct.fields}
-    descriptions = _descriptions(TEXT["field"][name], fields)
+    elsewhere = "|".join(anchor(f"{each} object") for each in SCHEMA_ONLY)
+    rows = [
+        (f"`{key}`", _json_type(fields[key]), re.sub(f"#({elsewhere})", "status.schema.json", text))
+        for key, text in _field_descriptions(name, struct).items()
+    ]
     yield f"### {name.capitalize()} object"
-    rows = [(f"`{key}`", _json_type(fields[key]), text) for key, text in descriptions.items()]
     yield table(("Field", "Type", "Description"), rows)
-    for key, field_type in fields.items():
-        inner = getattr(field_type, "item_type", None) or _variants(field_type)[0]
-        if isinstance(inner, types.StructType) and not inner.array_like:
-            inner_name = "supervised process" if name == "application" else OBJECT_NAMES[key]
-            yield from _objects(inner_name, inner, listed)
 
 
 def _variants(field_type: types.Type) -> tuple[types.Type, ...]:

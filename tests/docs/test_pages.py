@@ -5,6 +5,9 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
+import pytest
+
+import masterless
 from tui.cli.manual_pages import ALIASES, page_files
 
 ROOT = Path(__file__).parents[2]
@@ -36,3 +39,15 @@ def test_no_manual_page_is_beside_the_source() -> None:
     pages = [p.relative_to(ROOT).as_posix() for f in folders for p in (ROOT / f).rglob("*.md")]
     notebook_data = "talk/elixir/MEASURED.md"
     assert [page for page in pages if Path(page).stem.isupper()] == [notebook_data]
+
+
+@pytest.mark.wording
+def test_sample_of_the_status_table_is_real_output() -> None:
+    simulation = masterless.Simulation(3, seed=1)
+    client = simulation.client()
+    for number in range(10):
+        client.put(f"k{number}", "v")
+    simulation.run(3)
+    assert str(simulation.status()).strip() in (DOCS / "operations/monitoring.md").read_text(
+        "utf-8"
+    )

@@ -1,0 +1,87 @@
+"""The manual as web pages: its links, its navigation, its search index and its live scenarios."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import Counter
+from html import unescape
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+from markdown_it import MarkdownIt
+
+from talk.site.manual import HANDOUT, SCENARIO, adapt_for_site, build_pages
+from tui.cli import manual_pages
+from tui.cli.errors import CommandError
+
+DOCS = Path(__file__).parents[2] / "docs"
+CONCEPTS = sorted((DOCS / "concepts").glob("*.md"))
+
+
+@pytest.mark.parametrize("page", CONCEPTS, ids=lambda page: page.stem)
+def test_concept_page_links_to_a_live_scenario(page: Path) -> None:
+    text = page.read_text("utf-8")
+    links = re.findall(
+        r'href="\.\./\.\./index\.html(#[^"]+)"', adapt_for_site(text, "concepts/x.md")
+    )
+    assert links
+    assert list(map(unescape, links)) == SCENARIO.findall(text)
+
+
+def test_link_outside_the_manual_is_imported_or_becomes_text() -> None:
+    text = "[A](../../ARCHITECTURE.md) [B](../../talk/elixir/MEASURED.md#x) [C](../missing.md)"
+    expected = "A [B](../reference/elixir-experiments.md#x) [C](../missing.md)"
+    assert adapt_for_site(text, "concepts/x.md") == expected
+
+
+def count_blocks(html: str) -> Counter[str]:
+    return Counter(re.findall(r"<(h[1-6]|ol|ul|li|tr|pre|img)[ >]", html))
+
+
+@pytest.mark.slow
+def test_pages_are_complete_and_self_contained(tmp_path: Path) -> None:
+    """The build fails on a broken link. markdown-it, which parses like GitHub, judges each page."""
+    out = tmp_path / "manual"
+    build_pages(out)
+    parser = MarkdownIt("commonmark").enable("table")
+    navigation = (out / "index.html").read_text("utf-8").partition("<article")[0]
+    for source in sorted(set(DOCS.rglob("*.md")) - {DOCS / "README.md"}):
+        name = source.relative_to(DOCS).with_suffix(".html").as_posix()
+        article = (out / name).read_text("utf-8").partition("<article")[2].partition("</article")[0]
+        assert count_blocks(article) == count_blocks(parser.render(source.read_text("utf-8"))), name
+        assert f'{name}"' in navigation
+
+    targets = set()
+    for page in out.rglob("*.html"):
+        for tag, url in re.findall(r'<(\w+) [^>]*?(?:href|src)="([^"]*)"', page.read_text("utf-8")):
+            parts = urlsplit(url)
+            assert tag == "a" or not parts.netloc, (page, url)
+            if parts.path and not parts.netloc:
+                targets.add((page.parent / parts.path).resolve())
+    missing = {path for path in targets if not path.exists()}
+    assert missing == {(tmp_path / "index.html").resolve(), (out / HANDOUT).resolve()}
+    assert "CLUSTERDOWN" in json.dumps(json.loads((out / "search.json").read_text("utf-8")))
+    assert "rxjs" in (out / "licenses.txt").read_text("utf-8")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("target", ["absent.md", "other.md#absent"])
+def test_broken_link_fails_the_build(
+    target: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    docs = tmp_path / "docs"
+    docs.mkdir()
+    (docs / "README.md").write_text(f"# Index\n\n[Good](other.md#other), [bad]({target})\n")
+    (docs / "other.md").write_text("# Other\n")
+    monkeypatch.setattr(manual_pages, "INSTALLED_DOCS", docs)
+    with pytest.raises(CommandError, match="absent"):
+        build_pages(tmp_path / "out")
+    assert not (tmp_path / "out").exists()
+
+
+def test_missing_generator_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("talk.site.manual.find_spec", lambda _name: None)
+    with pytest.raises(CommandError, match="zensical"):
+        build_pages(tmp_path)
