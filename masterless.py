@@ -243,6 +243,7 @@ ADD = (
     "tui.cli.commands.flow:add",
     "tui.cli.commands.operate:add_fault_commands",
     "tui.cli.commands.sim:add",
+    "tui.cli.mix.command:add",
     "tui.cli.commands.compare:add",
     "tui.cli.commands.compare:add_pair_command",
     "talk.cli:add_overlay",

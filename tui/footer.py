@@ -153,7 +153,7 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
     selected = scene.selected is not None
     down = start_target(scene.view, scene.selected) is not None
     troubled = down or has_cut_links(scene.view)
-    ranks: dict[Action, int] = {"run": 0, "find": 1, "applications": 1, "start": 1}
+    ranks: dict[Action, int] = {"run": 0, "find": 1, "applications": 1, "start": 1, "log": 2}
     observed = scene.view.observed
     if len(observed.groups if screen == "matrix" else observed.rings) > 1:
         ranks["next_ring"] = 1

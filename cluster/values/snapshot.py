@@ -11,6 +11,10 @@ from cluster.values.members import NOBODY, Claim, NodeId
 from cluster.values.observed import SystemTraits
 from cluster.values.rooms import Token
 
+PORT_LABEL: Final = "PORT"
+SHELL_LABEL: Final = "remote iex shell"
+"""Labels of the details that say how to reach a node of a Mix project that masterless started."""
+
 
 class KnownMember(Struct, frozen=True, array_like=True):
     """A node's record of one member, as it appears in a snapshot."""

@@ -140,6 +140,7 @@ ARGUMENTS = {
     "room": "HOST:PORT name open",
     "fault": "heal --at HOST:PORT",
     "sim": "--check --seed 1 --for 5 --once",
+    "mix": "--check",
     "compare": "--architecture masterless --for 14 --json",
     "pair": "missed-heartbeat --json",
     "overlay": "",
@@ -163,8 +164,8 @@ def test_every_installed_command_runs(command: str, installed: Path, tmp_path: P
     line = f"{command} {ARGUMENTS.get(command, 'HOST:PORT')}"
     ran = run_installed(installed, line, tmp_path)
     expected = EXIT_UNREACHABLE if "HOST:PORT" in line else EXIT_OK
-    needs_terminal = command == "overlay"
-    assert ran.returncode == (EXIT_USAGE if needs_terminal else expected), ran.stderr
+    lacks_terminal_or_project = command in ("overlay", "mix")
+    assert ran.returncode == (EXIT_USAGE if lacks_terminal_or_project else expected), ran.stderr
 
 
 def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:

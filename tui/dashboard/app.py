@@ -52,6 +52,7 @@ from tui.recording.timeline import FactTimeline, is_drawable
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.screens.sheets.help import paint_help
+from tui.screens.sheets.node_log import paint_node_log
 from tui.screens.sheets.start import paint_start
 from tui.status.stories.story_selection import EMPTY_SELECTION
 from tui.view.model import ClusterView
@@ -221,6 +222,7 @@ class MasterlessApp(App[int]):
             ring=selection.ring,
             group=selection.group,
             tutorial=self.options.tutorial,
+            has_logs=self.options.read_log is not None,
             finished_operations=self.keys.operations.finished,
             quorums=self.keys.quorums,
             can_step=self.steps.source is not None,
@@ -253,6 +255,8 @@ class MasterlessApp(App[int]):
             )
 
             paint_glossary_popup(frame, scene)
+        elif self.state.selection.log and self.options.read_log and scene.selected:
+            paint_node_log(frame, scene, scene.selected, self.options.read_log(scene.selected))
         return frame
 
     def action_do(self, action: Action) -> None:

@@ -7,6 +7,7 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
+from cluster.values.members import NodeId
 from tui.dashboard.key_inspector import ReadReplicas
 from tui.draw.frame import Frame
 from tui.draw.themes import (
@@ -66,6 +67,8 @@ class DashboardOptions(Struct, frozen=True):
     """Returns the list to show before the app exits with `SWITCH`."""
     steps: Steppable | None = None
     """The simulation whose messages the user may control."""
+    read_log: Callable[[NodeId], list[str]] | None = None
+    """Returns the last lines of a node's output."""
 
 
 DEFAULT_OPTIONS: Final = DashboardOptions()

@@ -179,7 +179,9 @@ class LinkNavigator:
             case "next_node" | "previous_node" | "older" | "newer" if self._state.selection.help:
                 rows = PAGE_ROWS if action in ("older", "newer") else 1
                 self._scroll(-rows if action in ("older", "previous_node") else rows)
-            case "older" | "newer" if self._state.selection.screen in _PAGED:
+            case "older" | "newer" if (
+                self._state.selection.screen in _PAGED or self._state.selection.log
+            ):
                 self._scroll(-PAGE_ROWS if action == "older" else PAGE_ROWS)
             case _:
                 self._focus = None
@@ -196,7 +198,7 @@ class LinkNavigator:
         This requires that the link's target screen is still displayed, with no help or filter open.
         """
         selection = self._state.selection
-        closed = not selection.help and not selection.filter
+        closed = not (selection.help or selection.filter or selection.log)
         return closed and bool(self._trail) and self._trail[-1].destination == selection.screen
 
     def follow_link(self, jump: Jump) -> None:
@@ -273,7 +275,8 @@ class LinkNavigator:
         All other screens measure it from the top.
         """
         selection = self._state.selection
-        by = rows if selection.help or selection.screen in _PAGED[1:] else -rows
+        is_log = selection.log or selection.screen not in _PAGED[1:]
+        by = -rows if is_log and not selection.help else rows
         scroll = min(max(0, selection.scroll + by), self._frame.scroll_max)
         self._state.selection = replace(selection, scroll=scroll)
 

@@ -13,6 +13,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
+from cluster.values.snapshot import SHELL_LABEL
 from tui.draw.frame import APPLICATION, ROOM
 from tui.keys import SCREENS
 from tui.names import TAB_DIGITS, Action, ScreenName
@@ -62,18 +63,20 @@ class Selection(Struct, frozen=True):
     """The name of the selected ring of an external system."""
     group: int = 0
     """The index of the first group that the Members tab shows."""
+    log: bool = False
+    """Whether the log of the selected node is open."""
 
 
 def after_key(selection: Selection, action: Action, view: ClusterView, now: int) -> Selection:
     """Return the navigation state that results from a keyboard shortcut. Unrelated shortcuts leave
     the state unchanged.
     """
-    has_stories = selection.screen == "flow" and not view.observed.links
+    has_stories = selection.screen == "flow" and not (view.observed.links or selection.log)
     story = _trace_selection_after_shortcut(selection, action, view, now) if has_stories else None
     if story is not None:
         return replace(selection, look=story)
     if action in SCREENS:
-        return replace(selection, screen=action, help=False, scroll=0)
+        return replace(selection, screen=action, help=False, log=False, scroll=0)
     match action:
         case "next_screen" | "previous_screen":
             step = 1 if action == "next_screen" else -1
@@ -94,12 +97,19 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
             return open_screen(selection, "key")
         case "applications":
             return _open_applications(selection, view)
-        case "help":
-            return replace(selection, help=not selection.help, scroll=0)
+        case "help" | "log":
+            return _toggle_sheet(selection, action, view)
         case "back":
             return _selection_after_escape(selection)
         case _:
             return selection
+
+
+def _toggle_sheet(selection: Selection, action: Action, view: ClusterView) -> Selection:
+    if action == "help":
+        return replace(selection, help=not selection.help, scroll=0)
+    node = selection.selected or next(iter(view.nodes), None)
+    return replace(selection, log=not selection.log, selected=node, help=False, scroll=0)
 
 
 def _select_ring(selection: Selection, view: ClusterView, now: int, step: int) -> Selection:
@@ -168,14 +178,14 @@ def clipboard_text(scene: Scene, screen: ScreenName) -> str:
         node = node or next(iter(scene.view.nodes.values()), None)
     elif scene.room:
         return scene.room
-    return (node.window or node.name) if node else ""
+    return dict(node.extras).get(SHELL_LABEL, node.window or node.name) if node else ""
 
 
 def open_screen(selection: Selection, screen: ScreenName) -> Selection:
     """Open a screen, and remember the current tab so that Escape can return to it."""
     is_detail = selection.screen in ("node", "key", "applications")
     parent_tab = selection.parent_tab if is_detail else selection.screen
-    return replace(selection, screen=screen, parent_tab=parent_tab, help=False)
+    return replace(selection, screen=screen, parent_tab=parent_tab, help=False, log=False)
 
 
 def _open_node(selection: Selection, view: ClusterView) -> Selection:
@@ -224,6 +234,8 @@ def _selection_after_escape(selection: Selection) -> Selection:
         return replace(selection, help=False, scroll=0)
     if selection.filter:
         return replace(selection, filter="")
+    if selection.log:
+        return replace(selection, log=False, scroll=0)
     if selection.screen == "applications":
         return replace(selection, screen="node", scroll=0)
     if selection.screen in ("node", "key"):

@@ -117,7 +117,10 @@ class Shortcuts:
         self.state.show_notice(self.options.browser_urls)
 
     def select(self, action: Action) -> None:
-        screen = self.state.selection.screen
+        screen = None if self.state.selection.log else self.state.selection.screen
+        if action == "log" and self.options.read_log is None:
+            self.state.show_notice("Logs are available only for the nodes of the mix command.")
+            return
         if screen == "key" and action in ("next_node", "previous_node"):
             if key := self.keys.inspector.adjacent_key(1 if action == "next_node" else -1):
                 self.keys.track_key(key)

@@ -20,22 +20,22 @@ end
 peers = Path.join(directory, "peers")
 
 if System.get_env("MASTERLESS_NODE") && File.exists?(peers) do
-  connect = fn ->
+  unconnected = fn ->
     listed = peers |> File.read!() |> String.split() |> Enum.map(&String.to_atom/1)
-    for peer <- listed -- [node() | Node.list()], do: Task.async(Node, :connect, [peer])
+    listed -- [node() | Node.list()]
   end
 
   first =
     Task.async(fn ->
-      Task.await_many(connect.(), :infinity)
+      unconnected.() |> Enum.map(&Task.async(Node, :connect, [&1])) |> Task.await_many(:infinity)
       :global.sync()
     end)
 
   Task.yield(first, 3_000) || Task.shutdown(first, :brutal_kill)
 
   spawn(fn ->
-    for _ <- Stream.interval(1_000), reduce: nil do
-      _ -> Task.await_many(connect.(), :infinity)
-    end
+    Enum.each(Stream.interval(1_000), fn _ ->
+      for peer <- unconnected.(), do: spawn(Node, :connect, [peer])
+    end)
   end)
 end

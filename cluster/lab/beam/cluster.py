@@ -32,6 +32,7 @@ from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
 START_TIMEOUT_S: Final = 120.0
 PORTS: Final = range(20_000, 32_768)
 """The values for `PORT`. They are below the ephemeral ports, so a stopped node's port stays free."""
+UNSUPPORTED: Final = ("lose", "wipe", "drain")
 RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
 _BOOT: Final = Path(__file__).with_name("boot.exs")
 _RUN: Final = ("-r", str(_BOOT), "-S", "mix", "run", "--no-compile", "--no-deps-check")
@@ -58,6 +59,10 @@ def is_elixir_installed() -> bool:
     return all(shutil.which(program) is not None for program in ("elixir", "mix", "erl"))
 
 
+def unsupported_fault_message(order: FaultOrder) -> str:
+    return f"BEAM nodes do not support `{order}`. Use kill, pause, isolate, cut, split or slow."
+
+
 class BeamLab(Lab):
     """The nodes of one Mix project. Their names are their full Erlang names."""
 
@@ -77,8 +82,8 @@ class BeamLab(Lab):
         """The port of the port mapper through which every node is reachable despite any cut."""
         self._helpers: list[Process] = []
 
-    async def compile(self, on_output: Callable[[bytes], object] = len) -> None:
-        """Compile the project, and pass Mix's output to `on_output`. Raise `LabError` on failure."""
+    def check_requirements(self) -> None:
+        """Raise `LabError` if the project or Elixir is missing."""
         project = self.beam.project
         if not (project / "mix.exs").is_file():
             message = f"{project} has no mix.exs. Specify the directory of a Mix project."
@@ -89,6 +94,10 @@ class BeamLab(Lab):
                 "https://elixir-lang.org/install.html.",
                 kind="no-elixir",
             )
+
+    async def compile(self, on_output: Callable[[bytes], object] = len) -> None:
+        """Compile the project, and pass Mix's output to `on_output`. Raise `LabError` on failure."""
+        self.check_requirements()
         self._cleanup = CleanupProcess()
         self._cleanup.register_directory(self.root)
         self._cleanup.register_variable(f"{RUN_VARIABLE}={self.root}")
@@ -103,7 +112,9 @@ class BeamLab(Lab):
         assert process.stdout is not None
         while output := await process.stdout.read(4_096):
             on_output(output)
-        if await process.wait():
+        await process.wait()
+        self._cleanup.unregister(process.pid)
+        if process.returncode:
             raise StartError("The project did not compile.", kind="not-compiled")
 
     async def start(self) -> tuple[Ready, ...]:
@@ -145,9 +156,8 @@ class BeamLab(Lab):
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
         """Run a fault command, in which `nK` also stands for the node with the number K."""
-        if order in ("lose", "wipe", "drain"):
-            message = f"BEAM nodes do not support `{order}`. Use kill, pause, cut, split or slow."
-            raise LabError(message, kind="unsupported-order")
+        if order in UNSUPPORTED:
+            raise LabError(unsupported_fault_message(order), kind="unsupported-order")
         numbered = {f"n{node.number}": node.name for node in self.nodes.all()}
         return await super().inject(order, *(numbered.get(name, name) for name in nodes))
 
@@ -165,6 +175,7 @@ class BeamLab(Lab):
 
     async def _launch(self, node: LabNode, seeds: tuple[Address, ...]) -> NodeProcess:
         del seeds
+        assert self._cleanup is not None
         self._save_members()
         ready, log = node.data / "ready", self.log_of(node.name)
         ready.write_bytes(b"")
@@ -189,10 +200,13 @@ class BeamLab(Lab):
                 if is_late or process.returncode is not None:
                     message = f"{node.name} did not start" + f" in {START_TIMEOUT_S:g} s" * is_late
                     printed = "\n".join(read_tail(log, offset))
-                    raise StartError(f"{message}. See its log.", printed, kind="not-started")
+                    raise StartError(
+                        f"{message}. See its output for the reason.", printed, kind="not-started"
+                    )
                 await asyncio.sleep(0.05)
         except BaseException:
             await kill_child(process)
+            self._cleanup.unregister(process.pid)
             raise
         self._write_shell_script(node.name, os.fsdecode(ready.read_bytes()[:-1]))
         started = Ready(node.name, process.pid, UNKNOWN_ADDRESS, UNKNOWN_ADDRESS, str(node.data))

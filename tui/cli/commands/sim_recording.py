@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import re
 import shlex
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, NamedTuple
 
@@ -19,6 +20,7 @@ from tui.cli.output import say, warn
 if TYPE_CHECKING:
     from cluster.sim.interactive.commands import ManualFault, Setup, WatchResponse
     from cluster.sim.interactive.session import WatchSession
+    from cluster.values.faults import FaultOrder
     from tui.recording.writer import Recorder
 
 BATCH_US: Final = 50_000
@@ -113,26 +115,31 @@ def record_simulation(
 
 
 def _parse_fault(requested: PlannedFault, setup: Setup, planned: list[PlannedFault]) -> ManualFault:
-    """Parse a fault command with the syntax of the dashboard's command line. Raises `CommandError`
-    if the command is not a valid fault.
-    """
     from cluster.sim.faults import node_names
     from cluster.sim.interactive.commands import ManualFault as Fault
+
+    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
+    order, arguments = parse_fault(requested, node_names(setup.nodes + added))
+    return Fault(order, ",".join(arguments))
+
+
+def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrder, list[str]]:
+    """Parse a fault command with the syntax of the dashboard's command line, given the names of the
+    nodes. Return its order and arguments. Raises `CommandError` if the command is not a valid fault.
+    """
     from cluster.values.faults import ORDERS
     from cluster.values.members import NodeId
     from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
     from tui.view.model import ClusterView, NodeView
 
-    added = sum(other.text.strip() == "add" for other in planned if other.at_us <= requested.at_us)
-    names = [NodeId(name) for name in node_names(setup.nodes + added)]
-    view = ClusterView(nodes={name: NodeView(name) for name in names})
+    view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, names)})
     try:
         match parse_command(requested.text, view):
             case InjectFault(order, nodes, amount):
                 amounts = [str(amount)] if order in ("lose", "slow") else []
-                return Fault(order, ",".join([*nodes, *amounts]))
+                return order, [*nodes, *amounts]
             case PressKey(action) if action in ORDERS:
-                return Fault(ORDERS[action])
+                return ORDERS[action], []
             case _:
                 reason = "this command does not inject a fault"
     except InvalidCommandError as error:

@@ -29,10 +29,17 @@ class ClusterMembers:
         """The nodes that the user listed in the address."""
         self.nodes = {name: ErlangNode(name, options) for name in self.named}
         self._options = options
+        self._dismissed: frozenset[NodeId] = frozenset()
         self._next_probe_at: dict[NodeId, float] = {}
         """Nodes that members know but are not connected to, each with the earliest time of its next
         probe.
         """
+
+    def set_named(self, names: list[NodeId]) -> None:
+        """Replace the listed nodes. A node that is no longer listed isn't missed when it stops."""
+        self._dismissed = self._dismissed.union(self.named).difference(names)
+        self.named = tuple(names)
+        self.nodes |= {n: ErlangNode(n, self._options) for n in names if n not in self.nodes}
 
     def discover_new_nodes(self) -> bool:
         """Add newly discovered nodes to the members, and return whether there were any."""
@@ -130,7 +137,7 @@ class ClusterMembers:
         seen running a workload.
         """
         ran = {name for name, member in self.nodes.items() if has_workload(member.responses)}
-        return frozenset({*self.named, *_schema_nodes(responding), *ran})
+        return frozenset({*self.named, *_schema_nodes(responding), *(ran - self._dismissed)})
 
     def classify_unreachable(
         self,

@@ -9,6 +9,7 @@ from cluster.config import MembershipConfig
 from cluster.facts import SuspicionEvidence
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.members import MemberState
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
@@ -61,7 +62,8 @@ def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
 def engine_fields(node: NodeView) -> list[Field]:
     """Return the tags and figures that only an external system reports."""
     tags = [Field(f"tag {key}", value) for key, value in node.tags.items()]
-    return [*tags, *(Field(display_label(label), value) for label, value in node.extras)]
+    others = [extra for extra in node.extras if extra[0] not in (PORT_LABEL, SHELL_LABEL)]
+    return [*tags, *(Field(display_label(label), value) for label, value in others)]
 
 
 def wrap_fields(fields: list[Field], width: int) -> list[Field]:

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
@@ -150,6 +151,7 @@ def _paint_identity(
     panel, below = box.split_top(len(lines) + 2)
     details = _uptime_and_health_labels(scene, node)
     address = "HTTP address" if node.telling is None else "address"
+    address = "shell command" if SHELL_LABEL in dict(node.extras) else address
     copies = scene.takes_keys and node.window not in ("", UNKNOWN_ADDRESS)
     inner = paint_panel(
         frame,
@@ -192,7 +194,15 @@ def _addresses(node: NodeView) -> list[Field]:
         ]
     known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
     first, *others = known or ["unknown"]
-    return [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
+    return [
+        Field("address", first, "accent"),
+        *(Field("peer address", each) for each in others),
+        *(
+            Field(*extra, "accent")
+            for extra in node.extras
+            if extra[0] in (PORT_LABEL, SHELL_LABEL)
+        ),
+    ]
 
 
 def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:

@@ -103,7 +103,8 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and (scene.can_inject_faults or not key.fault)
         and not (scene.foreign and key.process)
         and (
-            key.action not in ("applications", "write", "next_ring", "step_mode", "drop", "hold")
+            key.action
+            not in ("applications", "write", "next_ring", "step_mode", "drop", "hold", "log")
             or key.when(scene)
         )
     )

@@ -1,0 +1,69 @@
+"""Tests of the options of `mix` and of the faults that they select."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.lab.beam.options import BeamOptions
+from masterless import main
+from tests.cli.mix.projects import write_project
+from tui.cli.mix.plan import requested_steps, standard_series
+
+
+def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
+    steps = standard_series(BeamOptions(Path(), nodes=2, tick_s=None))
+    assert [step.order for step in steps if not step.settles] == [
+        "kill", "leave", "leave", "pause", "partition",
+    ]  # fmt: skip
+    assert [step.order for step in steps[1::2] if step.settles] == [
+        "start", "start", "start", "resume", "heal",
+    ]  # fmt: skip
+    assert all(step.hold_s > 75 for step in steps if step.order in ("pause", "partition"))
+
+
+def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
+    faults = ["9 slow n3 2s", "1 cut n2 > a", "2 add", "3 partition n4,a@web", "4 kill n1"]
+    steps = requested_steps([[f] for f in faults], BeamOptions(Path(), names=("a@web", "b", "n1")))
+    assert [(step.at_s, step.order, *step.arguments) for step in steps] == [
+        (1, "cut", "b@web", ">", "a@web"),
+        (2, "add"),
+        (3, "partition", "n4@web", "a@web"),
+        (4, "kill", "n1@web"),
+        (9, "slow", "n1@web", "2000"),
+    ]
+    assert [step.settles for step in steps] == [False] * 4 + [True]
+
+
+@pytest.mark.parametrize(
+    ("options", "status", "hint"),
+    [
+        ("", 1, "Elixir is not installed"),
+        ("--record new.rec", 1, "Elixir is not installed"),
+        ("lib", 2, "mix.exs"),
+        ("--json", 2, "--check"),
+        ("--inject 5 heal", 2, "--check"),
+        ("--check --inject 5 kill n4", 2, "n4"),
+        ("--check --inject 5 lose 5%", 2, "lose"),
+        ("--check --nodes 1", 2, "--inject"),
+        ("--names a,a", 2, "a@127.0.0.1"),
+        ("--names a@10.0.0.1", 2, "a@10.0.0.1"),
+        ("--names a@one,b@two", 2, "b@two"),
+        ("--names a,,b", 2, "@127.0.0.1"),
+        ("--record mix.exs", 2, "exists"),
+    ],
+)
+def test_bad_input_is_rejected_before_anything_starts(
+    options: str,
+    status: int,
+    hint: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.chdir(write_project(tmp_path))
+    monkeypatch.setenv("PATH", "")
+    assert main(["mix", *options.split()]) == status
+    assert hint in "".join(capsys.readouterr())
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["lib", "mix.exs"]

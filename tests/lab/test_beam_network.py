@@ -1,0 +1,107 @@
+"""Tests of the port mappers and proxies between BEAM nodes, with plain sockets as the nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from asyncio import StreamReader, StreamWriter
+from collections.abc import AsyncIterator
+from pathlib import Path
+from time import monotonic
+from typing import NamedTuple
+
+import pytest
+
+from cluster.lab.beam.network import BeamNetwork
+from cluster.lab.lab_facts import LabFactEmitter
+from cluster.lab.processes import LabNodes
+from cluster.lab.undo import UndoStack
+from cluster.values.members import NodeId
+
+A, B = NodeId("n1@host"), NodeId("n2@host")
+Stream = tuple[StreamReader, StreamWriter]
+
+
+class Link(NamedTuple):
+    network: BeamNetwork
+    a: Stream
+    b: Stream
+
+
+async def request(port: int, body: bytes) -> Stream:
+    reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    writer.write(len(body).to_bytes(2) + body)
+    return reader, writer
+
+
+async def is_silent(reader: StreamReader) -> bool:
+    try:
+        await asyncio.wait_for(reader.read(1), 0.05)
+    except TimeoutError:
+        return True
+    return False
+
+
+@pytest.fixture
+async def link(tmp_path: Path) -> AsyncIterator[Link]:
+    """Return a connection that A has opened to B after looking it up."""
+    nodes = LabNodes(tmp_path, "n{}@host".format)
+    nodes.create_node()
+    nodes.create_node()
+    network = BeamNetwork(nodes, LabFactEmitter(lambda _fact: None), UndoStack())
+    accepted: asyncio.Queue[Stream] = asyncio.Queue()
+    server = await asyncio.start_server(lambda *s: accepted.put_nowait(s), "127.0.0.1", 0)
+    port = server.sockets[0].getsockname()[1].to_bytes(2)
+    registration = await request(
+        await network.port_mapper(B), b"x" + port + b"M\0\0\6\0\5\0\2n2\0\0"
+    )
+    await registration[0].readexactly(6)
+    lookup = await request(await network.port_mapper(A), b"zn2")
+    a = await asyncio.open_connection("127.0.0.1", int.from_bytes((await lookup[0].read())[2:4]))
+    b = await accepted.get()
+    yield Link(network, a, b)
+    server.close()
+    for _, writer in (registration, lookup, a, b):
+        writer.close()
+    await network.close()
+
+
+async def test_split_holds_data_and_the_end_of_a_connection_until_the_heal(link: Link) -> None:
+    await link.network.partition((B,))
+    link.a[1].write(b"late")
+    link.a[1].close()
+    assert await is_silent(link.b[0])
+    await link.network.heal()
+    assert await link.b[0].read() == b"late"
+
+
+async def test_split_holds_lookups_except_those_of_observers(link: Link) -> None:
+    await link.network.partition((B,))
+    held = await request(await link.network.port_mapper(A), b"zn2")
+    direct = await request(await link.network.port_mapper(None), b"zn2")
+    assert int.from_bytes((await direct[0].read())[2:4]) == link.b[1].get_extra_info("sockname")[1]
+    assert await is_silent(held[0])
+    await link.network.heal()
+    assert (await held[0].read()).startswith(b"w\0")
+    held[1].close()
+    direct[1].close()
+
+
+async def test_one_way_cut_leaves_the_other_direction_open(link: Link) -> None:
+    await link.network.cut(A, B, one_way=True)
+    link.a[1].write(b"a")
+    link.b[1].write(b"b")
+    assert await link.a[0].read(1) == b"b"
+    assert await is_silent(link.b[0])
+
+
+async def test_delay_keeps_the_order_of_the_data(
+    link: Link, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(LabNodes, "process", lambda _nodes, _name: None)
+    await link.network.set_packet_delay(A, 100)
+    began = monotonic()
+    link.a[1].write(b"1")
+    await asyncio.sleep(0.01)
+    link.a[1].write(b"2")
+    assert await link.b[0].readexactly(2) == b"12"
+    assert monotonic() - began >= 0.1

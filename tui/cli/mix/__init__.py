@@ -1,0 +1,1 @@
+"""The `mix` command, which runs a Mix project as a cluster and injects faults into it."""

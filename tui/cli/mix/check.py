@@ -1,0 +1,157 @@
+"""`mix --check`: injects faults, prints a timeline, and reports whether the cluster recovered."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Sequence
+from typing import Final
+
+from msgspec import Struct
+
+from cluster.lab.beam.cluster import StartError
+from cluster.lab.beam.options import OTP_TICK_S
+from cluster.lab.lab_facts import LabError
+from cluster.runtime import clock
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK
+from tui.cli.mix.plan import Step
+from tui.cli.mix.session import MixSession, print_mix_output
+from tui.cli.mix.timeline import MissingProcess, Timeline, TimelineEvent, describe_alarm
+from tui.cli.output import say, show
+from tui.cli.text.json_text import to_json
+from tui.status.health.findings import assess_health
+from tui.status.state.observed import skipped_text
+from tui.view.format import counted
+
+SETTLE_TIMEOUT_S: Final = 30.0
+POLL_S: Final = 0.1
+
+
+class Alarm(Struct, frozen=True):
+    code: str
+    subcode: str
+    text: str
+
+
+class CheckResult(Struct, frozen=True):
+    """The document that `--json` prints."""
+
+    passed: bool
+    error: str
+    """The reason why the check stopped, or an empty string if it passed."""
+    alarms: list[Alarm]
+    missing_processes: list[MissingProcess]
+    unverified: list[str]
+    net_ticktime: int
+    timeline: list[TimelineEvent]
+
+
+class Check:
+    """One run of a series of faults."""
+
+    def __init__(self, session: MixSession, timeout_s: float | None, *, as_json: bool) -> None:
+        self._session = session
+        self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
+        self._as_json = as_json
+        self._events: list[TimelineEvent] = []
+        self._timeline = Timeline(self._on_event, clock.now())
+
+    async def watch(self) -> int:
+        """Print the timeline without injecting faults, until the task is cancelled."""
+        self._timeline.is_reporting = True
+        await self._follow()
+        return EXIT_OK
+
+    async def run(self, steps: Sequence[Step]) -> int:
+        """Run the steps, print the result and return the exit status."""
+        following = asyncio.create_task(self._follow())
+        injecting = asyncio.create_task(self._run_steps(steps))
+        try:
+            await asyncio.wait([following, injecting], return_when=asyncio.FIRST_COMPLETED)
+            if following.done():
+                following.result()
+            result = self._result(injecting.result())
+        finally:
+            following.cancel()
+            injecting.cancel()
+            await asyncio.wait([following, injecting])
+        show(to_json(result) if self._as_json else _result_lines(result))
+        return EXIT_OK if result.passed else EXIT_FAILURE
+
+    async def _follow(self) -> None:
+        session, timeline = self._session, self._timeline
+        await session.follow(lambda facts: timeline.observe(facts, session.last_poll, clock.now()))
+
+    def _on_event(self, event: TimelineEvent) -> None:
+        if self._as_json:
+            self._events.append(event)
+        else:
+            say(f"{event.second:6.1f} s  {event.text}")
+
+    async def _run_steps(self, steps: Sequence[Step]) -> str:
+        """Return the reason for a failure, or an empty string."""
+        timeline = self._timeline
+        if not await self._settles(max(self._timeout_s, SETTLE_TIMEOUT_S)):
+            return "The cluster did not settle after its start, so no fault was injected."
+        timeline.began, timeline.is_reporting = clock.now(), True
+        self._report_settled(timeline.began)
+        for step in steps:
+            await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
+            command = " ".join((step.order, *step.arguments))
+            timeline.expect_current_processes(clock.now())
+            timeline.report("fault", f"Fault: {command}", clock.now())
+            try:
+                await self._session.lab.inject(step.order, *step.arguments)
+            except LabError as error:
+                if isinstance(error, StartError):
+                    print_mix_output(f"{error.output}\n".encode())
+                return f"`{command}` failed: {error}"
+            await asyncio.sleep(step.hold_s)
+            if step.settles:
+                if not await self._settles(self._timeout_s):
+                    return (
+                        f"The cluster did not settle within {self._timeout_s:g} s of `{command}`."
+                    )
+                self._report_settled(clock.now())
+        return ""
+
+    async def _settles(self, timeout_s: float) -> bool:
+        """Wait for the cluster to settle. A quiet period that began before the timeout may finish."""
+        self._timeline.quiet_since = clock.now()
+        deadline = clock.now() + timeout_s * 1e6
+        while not self._timeline.has_settled:
+            if self._timeline.quiet_since > deadline:
+                return False
+            await asyncio.sleep(POLL_S)
+        return True
+
+    def _report_settled(self, now: int) -> None:
+        processes = self._timeline.view.observed.process_total
+        nodes = counted(len(self._session.lab.nodes.names()), "node")
+        text = f"Settled: {nodes}, {counted(processes, 'named process', 'named processes')}."
+        self._timeline.report("settled", text, now)
+
+    def _result(self, error: str) -> CheckResult:
+        timeline = self._timeline
+        return CheckResult(
+            not error,
+            error,
+            [Alarm(a.code, a.subcode, describe_alarm(a)) for a in timeline.alarms.values()],
+            timeline.missing,
+            list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
+            self._session.lab.beam.tick_s or OTP_TICK_S,
+            self._events,
+        )
+
+
+def _result_lines(result: CheckResult) -> list[str]:
+    passed = "Passed: no alarm remains, and every named process is running."
+    return [
+        "",
+        passed if result.passed else f"Failed: {result.error}",
+        *(f"  Alarm: {alarm.text}" for alarm in result.alarms),
+        *(
+            f"  Never came back: {process.name} ({process.registry}), last on {process.last_node}"
+            for process in result.missing_processes
+        ),
+        *(f"  Unverified: {text}" for text in result.unverified),
+    ]

@@ -1,0 +1,47 @@
+"""The options of `mix`."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from tui.cli.argument_types import parse_node_count, parse_seconds
+from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.cli.options import add_appearance_options
+from tui.cli.parser import Commands, run_async
+
+
+def add(commands: Commands) -> None:
+    parser = commands.add(
+        "mix", mix, "Run your Elixir project as a local cluster, and inject faults into it"
+    )
+    add = parser.add_argument
+    add("project", nargs="?", type=Path, default=Path(), metavar="DIR",
+        help="Directory of the Mix project (default: the current directory)")  # fmt: skip
+    add("--nodes", type=parse_node_count, metavar="N",
+        help="Number of nodes, from 1 to 30 (default: 3, or one for each of --names)")  # fmt: skip
+    add("--names", metavar="NAME,...",
+        help="Node names, each as NAME or NAME@HOST (default: n1@127.0.0.1, n2@127.0.0.1, ...)")  # fmt: skip
+    add("--no-connect", action="store_true",
+        help="Let the application connect and reconnect the nodes, for example with libcluster")  # fmt: skip
+    add("--default-ticktime", action="store_true",
+        help="Keep OTP's net_ticktime of 60 seconds, instead of shortening it to 4")  # fmt: skip
+    add("--record", type=Path, metavar="FILE.rec", help="Also record the run to a new file")
+    add("--check", action="store_true",
+        help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
+    add("--inject", action="append", nargs="+", metavar=("SECOND", "FAULT"),
+        help="Inject a fault at the given second of --check. Can be repeated. Examples: '5 kill n3', "
+        "'9 start n3', '5 partition n3', '20 heal' (default: a kill, a rolling restart, a pause and a split)")  # fmt: skip
+    add("--timeout", type=parse_seconds, metavar="SECONDS",
+        help="Longest time that --check waits for the cluster to settle (default: 30)")  # fmt: skip
+    add("--json", action="store_true", help="Print the result of --check as JSON")
+    add_appearance_options(parser)
+
+
+def mix(args: argparse.Namespace) -> int:
+    for option in ("inject", "timeout", "json"):
+        if getattr(args, option) and not args.check:
+            raise CommandError(f"--{option} requires --check", EXIT_USAGE)
+    from tui.cli.mix.run import run_project
+
+    return run_async(run_project(args))

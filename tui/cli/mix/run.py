@@ -1,0 +1,112 @@
+"""Runs `mix`: starts the project, shows the dashboard or runs the check, and stops the nodes."""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+from collections.abc import Coroutine, Generator
+from contextlib import contextmanager
+from pathlib import Path
+
+from cluster.lab.beam.cluster import StartError
+from cluster.lab.beam.logs import read_tail
+from cluster.lab.beam.options import OTP_TICK_S, SHORT_TICK_S, BeamOptions
+from cluster.lab.demo import listen_for_stop_signals
+from cluster.lab.lab_facts import LabError
+from cluster.runtime import clock
+from tui.cli.commands.record import creation_error, write_error
+from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
+from tui.cli.mix.check import Check
+from tui.cli.mix.plan import requested_steps, standard_series
+from tui.cli.mix.session import MixSession, print_mix_output
+from tui.cli.options import appearance_from_args
+from tui.cli.output import warn
+from tui.keys import PROGRAM
+from tui.recording.writer import Recorder
+from tui.terminal import can_draw
+
+
+async def run_project(args: argparse.Namespace) -> int:
+    names = tuple(name.strip() for name in args.names.split(",")) if args.names else ()
+    options = BeamOptions(
+        args.project.absolute(),
+        args.nodes or len(names) or 3,
+        names,
+        connect=not args.no_connect,
+        tick_s=None if args.default_ticktime else SHORT_TICK_S,
+    )
+    try:
+        session = MixSession(options)
+        with _recording(session, args.record):
+            try:
+                return await _run_session(session, args)
+            finally:
+                await session.lab.stop()
+    except LabError as error:
+        if isinstance(error, StartError) and error.output:
+            print_mix_output(f"{error.output}\n".encode())
+        is_usage = error.kind in ("bad-name", "bad-node-count", "no-project")
+        raise CommandError(str(error), EXIT_USAGE if is_usage else EXIT_FAILURE) from None
+
+
+async def _run_session(session: MixSession, args: argparse.Namespace) -> int:
+    options, appearance = session.lab.beam, appearance_from_args(args)
+    steps = []
+    if args.check:
+        steps = requested_steps(args.inject, options) if args.inject else standard_series(options)
+    if await _unless_stopped(session.start()) == INTERRUPTED:
+        return INTERRUPTED
+    note = f"net_ticktime is {OTP_TICK_S} s, so the nodes need about a minute to notice a split."
+    if options.tick_s:
+        note = f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
+    if args.check or not can_draw():
+        warn(note)
+        check = Check(session, args.timeout, as_json=args.json)
+        if not args.check:
+            warn("There is no terminal, so events are printed until Ctrl-C. In CI, use --check.")
+        return await _unless_stopped(check.run(steps) if args.check else check.watch())
+    from tui.app import run_started_cluster
+    from tui.dashboard.options import DashboardOptions
+
+    dashboard = DashboardOptions(
+        title=f"tick {options.tick_s or OTP_TICK_S} s",
+        greeting=note,
+        appearance=appearance,
+        read_log=lambda name: read_tail(session.lab.log_of(name)),
+    )
+    return await run_started_cluster(session, session.lab, dashboard)
+
+
+async def _unless_stopped(work: Coroutine[None, None, int | None]) -> int:
+    """Return the exit status of `work`, or cancel it on Ctrl-C, SIGTERM or SIGHUP."""
+    with listen_for_stop_signals() as stopping:
+        working, stopped = asyncio.create_task(work), asyncio.create_task(stopping.wait())
+        await asyncio.wait([working, stopped], return_when=asyncio.FIRST_COMPLETED)
+        working.cancel()
+        stopped.cancel()
+        await asyncio.wait([working, stopped])
+    return INTERRUPTED if working.cancelled() else working.result() or 0
+
+
+@contextmanager
+def _recording(session: MixSession, path: Path | None) -> Generator[None]:
+    """Record the session to a new file. The file is deleted if the nodes never start."""
+    if path is None:
+        yield
+        return
+    if path.exists():
+        raise CommandError(f"{path} already exists. Choose another file name.", EXIT_USAGE)
+    try:
+        recorder = session.recorder = Recorder(path, "mix", clock.now())
+    except OSError as error:
+        raise creation_error(path, error) from None
+    try:
+        with recorder:
+            yield
+    except OSError as error:
+        raise write_error(path, recorder, error, PROGRAM) from None
+    finally:
+        if not recorder.facts:
+            path.unlink(missing_ok=True)
+    if recorder.facts:
+        warn(f"To view the recording, run: {PROGRAM} replay {path}")

@@ -1,0 +1,73 @@
+"""A running Mix project, with one stream of the facts about it."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import sys
+from collections.abc import Callable
+
+from cluster.facts import Fact
+from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.options import BeamOptions
+from cluster.lab.lab_facts import LabFactEmitter
+from cluster.runtime import clock
+from tui.cli.output import ignore_broken_pipe, warn
+from tui.engines.poll import Poll
+from tui.recording.writer import Recorder
+from tui.sources.beam import BeamSource
+from tui.view.format import counted
+
+BATCH_S = 0.05
+
+
+def print_mix_output(output: bytes) -> None:
+    """Copy what Mix has printed to standard error."""
+    with ignore_broken_pipe(sys.stderr):
+        sys.stderr.buffer.write(output)
+        sys.stderr.flush()
+
+
+class MixSession:
+    def __init__(self, options: BeamOptions) -> None:
+        self._facts: list[Fact] = []
+        self.lab = BeamLab(options, LabFactEmitter(self._facts.append))
+        self.recorder: Recorder | None = None
+        self._source: BeamSource | None = None
+
+    @property
+    def last_poll(self) -> Poll:
+        return self._source.last_poll if self._source else Poll(0, 0, {})
+
+    async def start(self) -> None:
+        """Compile the project and start its nodes, with progress on standard error."""
+        self.lab.check_requirements()
+        warn(f"Compiling {self.lab.beam.project} (MIX_ENV={os.getenv('MIX_ENV') or 'dev'})…")
+        await self.lab.compile(print_mix_output)
+        warn(f"Starting {counted(self.lab.beam.nodes, 'node')}…")
+        await self.lab.start()
+
+    async def follow(self, on_facts: Callable[[list[Fact]], None]) -> None:
+        """Poll the nodes, and record and pass on each batch of facts, until the task is cancelled."""
+        self._source = BeamSource(self.lab)
+        polling = asyncio.create_task(self._source.run(self._facts.append))
+        try:
+            while not (await asyncio.wait([polling], timeout=BATCH_S))[0]:
+                batch = self._facts.copy()
+                self._facts.clear()
+                if self.recorder is not None:
+                    self.recorder.observe(batch, clock.now())
+                on_facts(batch)
+            polling.result()
+        finally:
+            polling.cancel()
+            await asyncio.wait([polling])
+
+    async def run(self, sink: Callable[[Fact], None]) -> None:
+        """Serve as the dashboard's source of facts."""
+
+        def pass_on(facts: list[Fact]) -> None:
+            for fact in facts:
+                sink(fact)
+
+        await self.follow(pass_on)

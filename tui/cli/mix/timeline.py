@@ -1,0 +1,147 @@
+"""Describes what happens to a cluster, and decides whether the cluster has settled. It does no I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, Literal
+
+from msgspec import Struct
+
+from cluster.facts import Fact, MemberChanged
+from cluster.values.findings import Finding
+from cluster.values.members import MemberState, NodeId
+from tui.engines.poll import Poll
+from tui.fold.fold import fold
+from tui.status.health.findings import findings
+from tui.view.model import ClusterView
+
+QUIET_US: Final = 3_000_000
+"""Time without a problem or a change of connections after which the cluster has settled."""
+ESTABLISHED_US: Final = 2_000_000
+"""Time for which a name must have been registered before a fault in order to be expected back."""
+NAMES_SHOWN: Final = 3
+
+EventKind = Literal[
+    "fault", "connected", "disconnected", "alarm", "cleared",
+    "process-gone", "process-back", "process-moved", "duplicate", "settled",
+]  # fmt: skip
+_Name = tuple[str, str]
+"""A registry and a name in it."""
+
+
+class TimelineEvent(Struct, frozen=True):
+    second: float
+    """The time since the cluster first settled, or since the nodes started if it never did."""
+    kind: EventKind
+    text: str
+
+
+class MissingProcess(Struct, frozen=True):
+    registry: str
+    name: str
+    last_node: NodeId
+
+
+class Timeline:
+    def __init__(self, on_event: Callable[[TimelineEvent], None], now: int) -> None:
+        self.view = ClusterView()
+        self.began = now
+        self.is_reporting = False
+        self.alarms: dict[tuple[str, str], Finding] = {}
+        self._on_event = on_event
+        self._hosts: dict[_Name, tuple[NodeId, ...]] = {}
+        self._registered_at: dict[_Name, int] = {}
+        self._expected: dict[_Name, NodeId] = {}
+        """The names that must come back, each with the node that last ran it."""
+        self._polled_at = now
+        self.quiet_since = now
+        """The time of the latest fault, problem or change of connections."""
+
+    @property
+    def missing(self) -> list[MissingProcess]:
+        absent = sorted(self._expected.keys() - self._hosts.keys())
+        return [MissingProcess(*name, self._expected[name]) for name in absent]
+
+    @property
+    def has_settled(self) -> bool:
+        return self._polled_at - self.quiet_since >= QUIET_US
+
+    def report(self, kind: EventKind, text: str, now: int) -> None:
+        if self.is_reporting:
+            self._on_event(TimelineEvent(round((now - self.began) / 1e6, 1), kind, text))
+
+    def expect_current_processes(self, now: int) -> None:
+        """Note that a fault begins or ends, and that the established names must survive it."""
+        self.quiet_since = now
+        for name, since in self._registered_at.items():
+            if now - since >= ESTABLISHED_US:
+                self._expected[name] = self._hosts[name][0]
+
+    def observe(self, facts: Sequence[Fact], poll: Poll, now: int) -> None:
+        """Apply new facts. `poll` is the latest poll, which may have been observed before."""
+        self.view = fold(self.view, facts) if facts else self.view
+        for fact in facts:
+            if isinstance(change := fact.payload, MemberChanged):
+                self._report_connection(fact, change)
+        if poll.at <= self._polled_at:
+            return
+        self._polled_at = poll.at
+        self._compare_processes(poll)
+        self._compare_alarms(now)
+        is_unknown = poll.silent or poll.named_processes is None or not self.view.nodes
+        is_duplicated = any(len(hosts) > 1 for hosts in self._hosts.values())
+        is_pending = any(finding.alarm for finding in poll.pending)
+        if is_unknown or is_duplicated or is_pending or self.alarms or self.missing:
+            self.quiet_since = poll.at
+
+    def _report_connection(self, fact: Fact, change: MemberChanged) -> None:
+        peer, is_alive = change.claim.name, change.claim.state is MemberState.ALIVE
+        if peer != fact.node and is_alive != (change.old is MemberState.ALIVE):
+            self.quiet_since = max(self.quiet_since, fact.at)
+            text = f"{fact.node} {'connected to' if is_alive else 'lost'} {peer}."
+            self.report("connected" if is_alive else "disconnected", text, fact.at)
+
+    def _compare_alarms(self, now: int) -> None:
+        before = self.alarms
+        self.alarms = {(f.code, f.subcode): f for f in findings(self.view, now) if f.alarm}
+        for key in sorted(before.keys() - self.alarms.keys()):
+            self.report("cleared", f"Cleared: {before[key].impact}.", now)
+        for key in sorted(self.alarms.keys() - before.keys()):
+            self.report("alarm", f"Alarm: {describe_alarm(self.alarms[key])}", now)
+
+    def _compare_processes(self, poll: Poll) -> None:
+        if poll.named_processes is None:
+            return
+        before, hosts = self._hosts, dict[_Name, tuple[NodeId, ...]]()
+        for process in sorted(poll.named_processes, key=lambda process: process.node):
+            name = process.registry, process.name
+            hosts[name] = (*hosts.get(name, ()), process.node)
+        self._hosts = hosts
+        self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
+        changes: dict[tuple[EventKind, str], list[_Name]] = {}
+        for name in sorted(self._expected.keys() | (before.keys() & hosts.keys())):
+            if (nodes := hosts.get(name, ())) != before.get(name, ()):
+                changes.setdefault(_describe_change(before.get(name, ()), nodes), []).append(name)
+                if nodes and name in self._expected:
+                    self._expected[name] = nodes[0]
+        for (kind, text), names in changes.items():
+            self.report(kind, f"{text}: {_describe_names(names)}", poll.at)
+
+
+def _describe_change(old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> tuple[EventKind, str]:
+    if len(new) > 1:
+        return "duplicate", f"Duplicated on {' and '.join(new)}"
+    if not new:
+        return "process-gone", f"Gone from {' and '.join(old)}"
+    if old:
+        return "process-moved", f"Now running only on {new[0]}"
+    return "process-back", f"Running again on {new[0]}"
+
+
+def _describe_names(names: list[_Name]) -> str:
+    shown = ", ".join(f"{name} ({registry})" for registry, name in names[:NAMES_SHOWN])
+    return shown + f" and {len(names) - NAMES_SHOWN} more" * (len(names) > NAMES_SHOWN)
+
+
+def describe_alarm(alarm: Finding) -> str:
+    return f"{alarm.impact}: {alarm.cause}." if alarm.cause else f"{alarm.impact}."

@@ -1,0 +1,47 @@
+"""The Erlang adapter for nodes that masterless has started, about which it knows more than polls show."""
+
+from __future__ import annotations
+
+from random import Random
+from secrets import randbits
+
+from msgspec.structs import replace
+
+from cluster.lab.beam.cluster import BeamLab
+from cluster.lab.beam.options import LOOPBACK
+from cluster.values.members import NodeId
+from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
+from tui.engines.erlang.adapter import ErlangAdapter
+from tui.engines.erlang.boot import BootProgress
+from tui.engines.erlang.dist.transport import Transport
+from tui.engines.poll import Poll, PolledNode
+
+
+class LaunchedAdapter(ErlangAdapter):
+    """Polls the nodes of a `BeamLab` that has started, and follows the nodes that join or leave."""
+
+    def __init__(self, lab: BeamLab) -> None:
+        self._lab = lab
+        self._hosts: dict[str, str] = {}
+        cookie, rng = lab.cookie_file.read_text(), Random(randbits(64))
+        super().__init__([], lab.observer_port, cookie, rng, Transport(hosts=self._hosts))
+
+    async def look(self, every_us: int) -> Poll:
+        started = [node for node in self._lab.nodes.all() if node.name in self._lab.ports]
+        self._hosts |= {node.name: LOOPBACK for node in started}
+        # A node that is being added counts once it runs, and a node that has left doesn't count.
+        known = [n for n in started if n.process is not None or n.name in self._members.named]
+        names = [node.name for node in known if not node.left]
+        self._members.set_named(names or list(self._members.named))
+        for node in known:
+            member = self._members.nodes.get(node.name)
+            if member and node.process is not None and member.boot.is_awaiting_boot:
+                member.boot.record_relayed_progress(BootProgress(False, False, (), 0))
+        poll = await super().look(every_us)
+        return replace(poll, rows={n: self._with_access(n, row) for n, row in poll.rows.items()})
+
+    def _with_access(self, name: NodeId, row: PolledNode) -> PolledNode:
+        if name not in self._lab.ports:
+            return row
+        port, shell = str(self._lab.ports[name]), str(self._lab.shell_of(name))
+        return replace(row, extras=(*row.extras, (PORT_LABEL, port), (SHELL_LABEL, shell)))
