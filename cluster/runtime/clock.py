@@ -11,9 +11,22 @@ from __future__ import annotations
 import time
 from typing import Final
 
-_CLOCK_ID: Final[int] = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
-"""ID of a clock that advances during suspend. `CLOCK_MONOTONIC` does so on macOS, but not on Linux.
-"""
+
+def _best_clock() -> int:
+    """Return the ID of a clock that advances during suspend, if the system has one.
+
+    `CLOCK_MONOTONIC` does so on macOS, but not on Linux. A browser defines `CLOCK_BOOTTIME`, but
+    can't read it.
+    """
+    clock_id: int = getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC)
+    try:
+        time.clock_gettime_ns(clock_id)
+    except OSError:
+        return time.CLOCK_MONOTONIC
+    return clock_id
+
+
+_CLOCK_ID: Final = _best_clock()
 _ANCHOR_NS: Final = time.time_ns() - time.clock_gettime_ns(_CLOCK_ID)
 
 

@@ -6,29 +6,33 @@ run to be repeated with another `PYTHONHASHSEED` to verify determinism.
 
 Each frame consists of a four-byte big-endian length, a type byte and a body. A worker exits as soon
 as its standard input closes, even during a simulation, so it never outlives its parent.
+
+A browser has no processes. Code that also runs there calls `start_worker`, and the browser sets
+`WORKER_FACTORY` to its own implementation of `Worker`.
 """
 
 from __future__ import annotations
 
 import gc
 import os
-import resource
 import subprocess
 import sys
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextvars import ContextVar
 from importlib import import_module
 from pathlib import Path
 from queue import SimpleQueue
 from selectors import EVENT_READ, DefaultSelector
 from threading import Thread
-from typing import IO, Any, Final, Generic, TypeVar, get_type_hints
+from typing import IO, Any, Final, Generic, Protocol, TypeVar, get_type_hints
 
 import msgspec
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 SERVE: Final = "from cluster.sim.workers import serve; serve"  # verbatim
 ENDS_WITHIN_S: Final = 5.0
+HAS_THREADS: Final = sys.platform != "emscripten"
 ORPHANED: Final = 3
 """Exit status of a worker whose parent has exited."""
 
@@ -57,6 +61,31 @@ class WorkFailedError(Exception):
 
 
 # --- parent side -----------------------------------------------------------------------------------
+
+
+class Worker(Protocol[Request, Reply]):  # pyrefly: ignore[variance-mismatch]
+    """The asynchronous interface of `WorkerProcess`."""
+
+    async def request_async(
+        self, request: Request, on_progress: ProgressCallback | None = None
+    ) -> Reply: ...
+
+    async def end(self) -> None: ...
+
+
+WORKER_FACTORY: Final = ContextVar[Callable[[str, type], Worker[Any, Any]]]("worker factory")
+"""The replacement for worker processes. It receives the function and the type of its reply."""
+
+
+def start_worker(
+    function: str, reply: type[Reply], *, nice: int = 0, quiet: bool = False, cpu_seconds: int = 0
+) -> Worker[Any, Reply]:
+    """Start a worker of the kind that this platform has. `WorkerProcess` explains the arguments."""
+    if (factory := WORKER_FACTORY.get(None)) is not None:
+        return factory(function, reply)
+    return WorkerProcess[Any, Reply](
+        function, reply, nice=nice, quiet=quiet, cpu_seconds=cpu_seconds
+    )
 
 
 class WorkerProcess(Generic[Request, Reply]):
@@ -231,37 +260,47 @@ def limit_cpu_time(cpu_seconds: int) -> None:
 
     A wall-clock limit would abort simulations merely because the machine is busy.
     """
+    import resource  # A browser lacks this module.
+
     _, hard_limit = resource.getrlimit(resource.RLIMIT_CPU)
     if hard_limit == resource.RLIM_INFINITY or hard_limit > cpu_seconds:
         resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, hard_limit))
 
 
-def serve(function: str, cpu_seconds: int = 0) -> None:
-    """Handle requests with `function` until standard input closes.
+def load_handler(function: str, tell: ProgressCallback) -> Callable[[bytes], tuple[bytes, bytes]]:
+    """Import `function`, and return a function that converts a request to a frame's type and body.
 
     The annotation of the function's first parameter is the request type. A `tell` parameter
-    receives a progress callback. If `function` names a class, the `answer` method of a single
+    receives the progress callback. If `function` names a class, the `answer` method of a single
     instance handles all requests.
     """
-    requests: SimpleQueue[bytes] = SimpleQueue()
-    # Start this before the slow imports, so that the worker exits promptly if its parent does.
-    Thread(target=_read_requests, args=(requests,), name="parent", daemon=True).start()
     module, _, name = function.partition(":")
     target = getattr(import_module(module), name)
     handler: Callable[..., object] = target().answer if isinstance(target, type) else target
     hints = get_type_hints(handler)
     decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
-    extra_arguments: dict[str, Any] = {"tell": _send_progress} if "tell" in hints else {}
+    extra_arguments: dict[str, Any] = {"tell": tell} if "tell" in hints else {}
+
+    def respond(request: bytes) -> tuple[bytes, bytes]:
+        try:
+            return ANSWER, msgspec.msgpack.encode(handler(decode(request), **extra_arguments))
+        except WorkFailedError as error:
+            return FAILED, str(error).encode()
+
+    return respond
+
+
+def serve(function: str, cpu_seconds: int = 0) -> None:
+    """Handle requests with `function` until standard input closes."""
+    requests: SimpleQueue[bytes] = SimpleQueue()
+    # Start this before the slow imports, so that the worker exits promptly if its parent does.
+    Thread(target=_read_requests, args=(requests,), name="parent", daemon=True).start()
+    respond = load_handler(function, _send_progress)
     reduce_gc_frequency()
     if cpu_seconds:
         limit_cpu_time(cpu_seconds)
     while True:
-        request = decode(requests.get())
-        try:
-            kind, body = ANSWER, msgspec.msgpack.encode(handler(request, **extra_arguments))
-        except WorkFailedError as error:
-            kind, body = FAILED, str(error).encode()
-        _send_frame(kind, body)
+        _send_frame(*respond(requests.get()))
 
 
 def _read_requests(requests: SimpleQueue[bytes]) -> None:

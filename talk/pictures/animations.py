@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Final, TypeAlias, TypeVar
 
-from cluster.sim.workers import WorkerDiedError, WorkerProcess
+from cluster.sim.workers import WorkerDiedError, start_worker
 from talk.deck.model import Deck, Diagram, diagrams_of
 from talk.deck.vocabulary import MESH
 
@@ -49,7 +49,7 @@ async def simulate_pipelines(seed: int) -> Flood:
 async def _run_in_worker(
     function: str, result_type: type[Played], seed: int, description: str
 ) -> Played:
-    worker = WorkerProcess[int, Played](
+    worker = start_worker(
         f"cluster.experiments.{function}", result_type, quiet=True, cpu_seconds=WORK_S
     )
     try:

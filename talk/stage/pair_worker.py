@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
 from cluster.sim.cluster import NotReachedError
-from cluster.sim.workers import WorkerDiedError, WorkerProcess, WorkFailedError
+from cluster.sim.workers import Worker, WorkerDiedError, WorkFailedError, start_worker
 from talk.stage.backend import Progress, TalkBackendError
 
 WORK_S: Final = 120
@@ -47,7 +47,7 @@ class PairWorkers:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self._records: dict[str, PairRecord] = {}
-        self._running: set[WorkerProcess[ExperimentJob, PairRecord]] = set()
+        self._running: set[Worker[ExperimentJob, PairRecord]] = set()
         self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
         self._preloaded: dict[str, PairRecord] = {}
 
@@ -89,7 +89,7 @@ class PairWorkers:
                 self._prefetch_tasks[name] = asyncio.create_task(run_with_concurrency_limit(name))
 
     async def _run_in_worker(self, name: str, progress: Progress) -> PairRecord:
-        worker = WorkerProcess[ExperimentJob, PairRecord](
+        worker = start_worker(
             "talk.stage.pair_worker:play_pair", PairRecord, quiet=True, cpu_seconds=WORK_S
         )
         self._running.add(worker)

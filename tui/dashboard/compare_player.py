@@ -19,7 +19,7 @@ from cluster.experiments.compare.results import (
     Comparison,
     ScheduleName,
 )
-from cluster.sim.workers import WorkerDiedError, WorkerProcess
+from cluster.sim.workers import WorkerDiedError, start_worker
 from tui.keys import BY_ACTION
 from tui.names import Action
 from tui.scene import CompareState
@@ -110,7 +110,7 @@ async def run_comparison(
     make_order, gather = await asyncio.to_thread(_import_comparison_module)
     rows: list[ArchitectureResult] = []
     on_progress(gather(schedule, seed, 0, rows))
-    worker = WorkerProcess(ROWS, ArchitectureResult, nice=NICE, quiet=True)
+    worker = start_worker(ROWS, ArchitectureResult, nice=NICE, quiet=True)
     try:
         for architecture in ARCHITECTURES:
             try:

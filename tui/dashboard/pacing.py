@@ -14,6 +14,7 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident
 from cluster.runtime import clock
+from cluster.sim.workers import HAS_THREADS
 from tui.dashboard.feed import (
     FactFeed,
 )
@@ -83,7 +84,7 @@ class FramePacer:
         self._painted = feed.view
         """The view of the last frame."""
         self._ticked_at = self._painted_at = self._folded_at = self._first_picture_at = 0
-        self._painters_pending = True
+        self._painters_pending = HAS_THREADS
         self._facts_since_paint = False
         self._cleanup_pending = False
         """Whether a fold has left packing and garbage for the next tick, which rarely paints."""

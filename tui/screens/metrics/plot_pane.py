@@ -18,13 +18,14 @@ import re
 from collections.abc import Callable
 from functools import lru_cache
 from importlib import import_module
+from importlib.util import find_spec
 from math import ceil
 from typing import Final, Literal, NamedTuple, Protocol, cast
 
 from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
-from tui.draw.frame import Frame
+from tui.draw.frame import DotRaster, Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS, Glyphs, GlyphSet
 from tui.scene import Scene, clock
@@ -125,6 +126,8 @@ def curve_texts(
     """
     if width < 2 or height < 2 or top <= 0:
         return ()
+    if find_spec("plotext") is None:  # Its native library doesn't run in a browser.
+        return rasterize_curves(width, height, top, curves, kind, glyphs)
     library = cast("_Plotext", import_module("plotext"))
     figure = library.figure
     figure.clear()
@@ -146,6 +149,39 @@ def curve_texts(
             figure.draw(signal.lines() if kind == "line" else signal.fillx())
     text = str(figure.build())
     return _parse_plotext_output(text, width, height)
+
+
+def rasterize_curves(
+    width: int,
+    height: int,
+    top: float,
+    curves: tuple[Values, ...],
+    kind: PlotKind,
+    glyphs: GlyphSet,
+) -> tuple[CurveSegment, ...]:
+    """Render curves like `curve_texts`, without plotext. As there, the lowest and the highest value
+    are in the middle of their rows.
+    """
+    raster, frame = DotRaster(width, height), Frame(width, height)
+    dots_per_sample = 2 * (width - 1) / (max(map(len, curves), default=2) - 1 or 1)
+
+    def position(column: int, value: float) -> tuple[float, float]:
+        fraction = min(max(value / top, 0.0), 1.0)
+        return 1 + column * dots_per_sample, 2 + (1 - fraction) * 4 * (height - 1)
+
+    for number, values in enumerate(curves):
+        for run in _split_at_gaps(values):
+            starts = [run[0], *run] if kind == "line" else [(column, 0.0) for column, _ in run]
+            for start, end in zip(starts, run, strict=False):
+                raster.line(position(*start), position(*end), number, rank=number)
+                raster.dot(*position(*end), number, number)
+    raster.copy_to_frame(frame, 0, 0, glyphs)  # The ink of a cell is the number of its curve.
+    return tuple(
+        CurveSegment(y, x, curve_marker(curve, glyphs) or char, curve)
+        for y in range(height)
+        for x, (char, curve) in enumerate(zip(frame.chars[y], frame.inks[y], strict=True))
+        if char != " "
+    )
 
 
 Run = list[tuple[int, float]]
