@@ -90,7 +90,20 @@ class Rewind(Struct, frozen=True, tag="rewind"):
 
 UserAction = ManualFault | ManualRequest | StepCommand
 """A command that changes the course of a simulation, and that a replay must therefore repeat."""
-WatchOrder = Setup | Play | StepOnce | Rewind | ReplicaQuery | UserAction
+
+
+class Replay(Struct, frozen=True, tag="replay"):
+    """A command that starts a simulation like `Setup`, and schedules the actions of an earlier run.
+
+    New actions are rejected before the time `to`. After it, a new action discards the scheduled ones.
+    """
+
+    setup: Setup
+    actions: tuple[tuple[int, UserAction], ...]
+    to: int
+
+
+WatchOrder = Setup | Replay | Play | StepOnce | Rewind | ReplicaQuery | UserAction
 
 
 RejectionCode = Literal[

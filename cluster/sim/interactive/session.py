@@ -50,6 +50,7 @@ from cluster.sim.interactive.commands import (
     ManualFault,
     Play,
     RejectionCode,
+    Replay,
     Rewind,
     Setup,
     StepOnce,
@@ -397,15 +398,24 @@ class WatchSession:
         assert self._world is not None, "the first command must be a Setup"
         return self._world
 
+    @property
+    def actions(self) -> tuple[tuple[int, UserAction], ...]:
+        """The actions that have been performed or are scheduled, with their times."""
+        return (*self.simulation.done, *self._replay_queue)
+
     def handle_command(self, command: WatchOrder) -> WatchResponse:
         match command:
             case Setup():
                 self.__init__(command)
+            case Replay(setup, actions, to):
+                self.__init__(setup)
+                self._replay_queue, self._rewind_target = list(actions), to
             case Play():
                 return self._advance_simulation(command)
             case StepOnce():
                 if self._is_rewinding():
                     return self._build_response(refused=STILL_REWINDING, code="rewinding")
+                self._replay_queue.clear()
                 self.simulation.step(command)
             case ManualFault() | ManualRequest() | StepCommand():
                 return self._apply_user_action(command)
@@ -437,22 +447,32 @@ class WatchSession:
         return replace(response, stepping=self.simulation.stepper.state())
 
     def _advance_simulation(self, command: Play) -> WatchResponse:
-        while self._replay_queue and self._replay_queue[0][0] <= command.until:
-            at, act = self._replay_queue[0]
-            if not self.simulation.advance(Play(at, command.within_us, command.sample_every)):
+        simulation, queue = self.simulation, self._replay_queue
+        # In step mode, only actions advance the time, so the next action is always due.
+        while queue and (simulation.stepper.active or queue[0][0] <= command.until):
+            at, act = queue[0]
+            if not (simulation.stepper.active or simulation.advance(replace(command, until=at))):
                 return self._build_response(behind=True)
-            self._replay_queue.pop(0)
-            self.simulation.act(act)
-            if self.simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
-                return self._build_response(behind=bool(self._replay_queue))
-        return self._build_response(behind=not self.simulation.advance(command))
+            queue.pop(0)
+            try:
+                simulation.act(act)
+            except FaultRefusedError as error:  # A link can contain any action.
+                behind = bool(queue) or not simulation.stepper.active
+                return self._build_response(behind=behind, refused=str(error), code=error.code)
+            if simulation.stepper.active:  # The dashboard keeps a view of each step, for undo.
+                return self._build_response(behind=bool(queue))
+        return self._build_response(behind=not simulation.advance(command))
 
     def _is_rewinding(self) -> bool:
-        return bool(self._replay_queue) or self.simulation.world.now < self._rewind_target
+        if self.simulation.stepper.active:
+            return bool(self._replay_queue)
+        is_due = bool(self._replay_queue) and self._replay_queue[0][0] <= self._rewind_target
+        return is_due or self.simulation.world.now < self._rewind_target
 
     def _apply_user_action(self, action: UserAction) -> WatchResponse:
         if self._is_rewinding():
             return self._build_response(refused=STILL_REWINDING, code="rewinding")
+        self._replay_queue, self._rewind_target = [], 0
         try:
             return self._build_response(message=self.simulation.act(action))
         except FaultRefusedError as error:

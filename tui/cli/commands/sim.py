@@ -32,6 +32,7 @@ from tui.cli.parser import Commands, Parser
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:
+    from cluster.sim.interactive.links import Link
     from cluster.sim.trial import TrialOrder
 
 SCHEDULES: Final = (
@@ -81,6 +82,12 @@ def add(commands: Commands) -> None:
     )
     command.epilog = ENDS
     add = command.add_argument
+    add(
+        "link",
+        nargs="?",
+        metavar="LINK",
+        help="Link from the Share button of the site, or its part from the #. The simulation repeats that run",
+    )
     add(
         "--check",
         action="store_true",
@@ -267,8 +274,9 @@ def parse_episode_numbers(text: str) -> tuple[int, ...]:
 
 
 def sim(args: argparse.Namespace) -> int:
+    link = _read_link(args)
     if not args.check:
-        return watch_or_record_simulation(args)
+        return watch_or_record_simulation(args, link)
     if args.record is not None or args.do is not None or args.architecture is not None:
         message = "--check cannot be used with --record, --inject or --architecture"
         raise CommandError(message, EXIT_USAGE)
@@ -298,7 +306,26 @@ def sim(args: argparse.Namespace) -> int:
     return EXIT_OK if fine else EXIT_FAILURE
 
 
-def watch_or_record_simulation(args: argparse.Namespace) -> int:
+def _read_link(args: argparse.Namespace) -> Link | None:
+    if getattr(args, "link", None) is None:
+        return None
+    from cluster.sim.interactive.links import LinkError, parse_link
+
+    options = ("seed", "nodes", "rooms", "faults", "lasting", "architecture", "replicas", "record")
+    if args.check or any(getattr(args, name) is not None for name in options):
+        message = "a link defines the whole simulation. Use only --speed, --serve and the display options with it."
+        raise CommandError(message, EXIT_USAGE)
+    try:
+        link = parse_link(args.link)
+    except LinkError as error:
+        raise CommandError(f"invalid link: {error}", EXIT_USAGE) from None
+    if link.lesson:
+        message = f"this link opens a lesson. Run `{args.prog} learn {link.lesson}` instead."
+        raise CommandError(message, EXIT_USAGE)
+    return link
+
+
+def watch_or_record_simulation(args: argparse.Namespace, link: Link | None = None) -> int:
     is_check = args.seeds is not None or args.only is not None or args.json
     if is_check or any((args.history, args.elle, args.shiviz)):
         raise CommandError(
@@ -343,7 +370,8 @@ def watch_or_record_simulation(args: argparse.Namespace) -> int:
         )
     try:
         with serve_errors_as_command_errors():
-            return run_sim(setup, args.speed, page=page, appearance=appearance_from_args(args))
+            setup = setup if link is None else link.setup
+            return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
     except SimError as error:
         raise CommandError(str(error), EXIT_FAILURE) from None
 

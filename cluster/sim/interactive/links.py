@@ -1,0 +1,197 @@
+"""Links that reproduce an interactive simulation, in a browser or with `masterless sim LINK`.
+
+A link is a URL whose fragment is a query string, so a web server never receives it:
+
+    index.html#seed=7&nodes=5&do=8+kill+n3&do=14+start+n3&do=15+put+n1+colour+red&sim=5f0c11aa
+
+It has the fields of `Setup` that differ from `DEFAULT_SETUP`, and one `do` for each action of the
+user. A link is untrusted input. It is only ever converted to those typed values, within limits.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+from urllib.parse import parse_qsl, urlencode
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import asdict, fields
+
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.simulator import START
+from cluster.values.faults import ORDERS
+from cluster.values.steps import STEP_SYNTAX, StepCommand, parse_step
+
+DEFAULT_SETUP: Final = Setup(seed=1, nodes=5, duration_us=600 * SECOND)
+READY_US: Final = 5 * SECOND
+"""Simulated time after which a new cluster has formed and its workload is running."""
+CHARACTERS_MAX: Final = 16_000
+ACTIONS_MAX: Final = 500
+TIME_MAX_US: Final = 1_800 * SECOND
+NODES_MAX: Final = 12
+"""Maximum number of nodes, including those that the link's actions add."""
+RANGES: Final = {
+    "seed": (0, 2**64 - 1),
+    "nodes": (3, NODES_MAX),
+    "rooms": (0, 40),
+    "replicas": (1, 5),
+    "answers_per_s": (0, 200),
+    "duration_us": (0, TIME_MAX_US),
+}
+"""The allowed values of each number in a setup."""
+MAY_DIFFER: Final = "This link comes from another version of the simulator, so the run may differ."
+_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
+_NOT_SIMULATED: Final = ("compat", "compiled", "experiments", "lab", "runtime")
+"""The packages of `cluster` that can't affect a simulation."""
+
+
+class LinkError(Exception):
+    """A link is malformed, or exceeds a limit."""
+
+
+class Link(Struct, frozen=True):
+    setup: Setup = DEFAULT_SETUP
+    actions: tuple[tuple[int, UserAction], ...] = ()
+    """The user's actions in order, each with its simulated time."""
+    shown_from: int = START + READY_US
+    """The simulated time up to which the run is replayed as fast as possible."""
+    fingerprint: str = ""
+    """The fingerprint of the simulator that made the link. A link that was written by hand has none."""
+    tab: str = ""
+    lesson: int = 0
+    """The number of a lesson to open instead of the cluster, or 0."""
+
+
+def simulator_fingerprint() -> str:
+    """Return a hash of the source code that determines the facts of a simulation."""
+    root, digest = Path(__file__).resolve().parents[2], sha256()
+    for path in sorted(root.rglob("*.py")):
+        if path.relative_to(root).parts[0] not in _NOT_SIMULATED:
+            digest.update(path.read_bytes())
+    return digest.hexdigest()[:8]
+
+
+def link_notice(link: Link, fingerprint: str) -> str:
+    """Return the notice for a link that is opened in the simulator with this fingerprint."""
+    if link.fingerprint not in ("", fingerprint):
+        return MAY_DIFFER
+    return "This link replays a run. You can take over at any time." if link.actions else ""
+
+
+def format_link(link: Link) -> str:
+    """Return the URL fragment for a link, without `#`. Raise `LinkError` if it exceeds a limit."""
+    defaults = asdict(DEFAULT_SETUP) | {"seed": None}
+    parts = [(name, value) for name, value in asdict(link.setup).items() if value != defaults[name]]
+    parts += [("do", f"{_seconds(at)} {_format_action(action)}") for at, action in link.actions]
+    if link.shown_from != Link().shown_from:
+        parts.append(("at", _seconds(link.shown_from)))
+    optional = {"tab": link.tab, "lesson": link.lesson, "sim": link.fingerprint}
+    text = urlencode([*parts, *(part for part in optional.items() if part[1])], safe=",")
+    parse_link(f"#{text}")
+    return text
+
+
+def parse_link(text: str) -> Link:
+    """Parse a URL, or only its fragment with the `#`. Raise `LinkError` if it is invalid."""
+    if len(text) > CHARACTERS_MAX:
+        raise LinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
+    if "#" not in text:
+        raise LinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
+    parts = parse_qsl(text.partition("#")[2], keep_blank_values=True)
+    if any(_CONTROL.search(name + value) for name, value in parts):
+        raise LinkError("a link cannot contain control characters")
+    actions = _parse_actions([value for name, value in parts if name == "do"])
+    named = {name: value for name, value in parts if name != "do"}
+    shown_from = _parse_time(named.pop("at")) if "at" in named else Link().shown_from
+    fingerprint, tab, lesson = (named.pop(name, "") for name in ("sim", "tab", "lesson"))
+    if not re.fullmatch(r"[0-9]{0,3}", lesson):
+        raise LinkError(f"{lesson[:40]!r} is not the number of a lesson")
+    setup = _parse_setup(named)
+    added = sum(isinstance(act, ManualFault) and act.verb == "add" for _, act in actions)
+    if setup.nodes + added > NODES_MAX:
+        raise LinkError(f"a link can have at most {NODES_MAX} nodes")
+    return Link(setup, actions, shown_from, fingerprint, tab, int(lesson or 0))
+
+
+def _parse_setup(named: dict[str, str]) -> Setup:
+    values, types = asdict(DEFAULT_SETUP), {field.name: field.type for field in fields(Setup)}
+    for name, text in named.items():
+        if name not in types:
+            raise LinkError(f"a link has no setting named {name[:40]!r}")
+        try:
+            value = values[name] = msgspec.convert(text, types[name], strict=False)
+        except msgspec.ValidationError:
+            raise LinkError(f"{text[:40]!r} is not a valid value for {name}") from None
+        if isinstance(value, int | float):
+            least, most = RANGES[name]
+            if not least <= value <= most or value != int(value):
+                raise LinkError(f"{name} must be a whole number from {least} to {most:,}")
+    return Setup(**values)
+
+
+def _seconds(at: int) -> str:
+    return f"{(at - START) / SECOND:.6f}".rstrip("0").rstrip(".")
+
+
+def _parse_time(text: str) -> int:
+    is_number = re.fullmatch(r"[0-9]{1,6}(\.[0-9]{1,6})?", text)
+    if not is_number or (since_start := round(float(text) * SECOND)) > TIME_MAX_US:
+        limit = TIME_MAX_US // SECOND
+        raise LinkError(f"a time in a link must be 0 to {limit:,} seconds, not {text[:40]!r}")
+    return START + since_start
+
+
+def _parse_actions(texts: list[str]) -> tuple[tuple[int, UserAction], ...]:
+    if len(texts) > ACTIONS_MAX:
+        raise LinkError(f"a link can have at most {ACTIONS_MAX} actions")
+    actions: list[tuple[int, UserAction]] = []
+    for index, text in enumerate(texts, 1):
+        time, _, command = text.partition(" ")
+        try:
+            # A negative number can't collide with a request that the user sends later.
+            actions.append((_parse_time(time), _parse_action(command, -index)))
+        except ValueError:
+            raise LinkError(f"{command[:40]!r} is not a valid action") from None
+    return tuple(sorted(actions, key=lambda timed: timed[0]))
+
+
+def _format_action(action: UserAction) -> str:
+    if isinstance(action, ManualFault):
+        return f"{action.verb} {action.subject}".strip()
+    if isinstance(action, StepCommand):
+        return action.text
+    values = [action.value.decode()] if action.kind == "put" else []
+    options = [
+        f"{field.name}={int(value)}"
+        for field in fields(action)
+        if isinstance(field.default, int)
+        and (value := getattr(action, field.name)) != field.default
+    ]
+    return shlex.join([action.kind, action.node, action.key.decode(), *values, *options])
+
+
+def _parse_action(text: str, number: int) -> UserAction:
+    """Parse a fault (`kill n3`), a request (`put n1 KEY VALUE w=1`) or a step command. Raise
+    `ValueError` if it is invalid.
+    """
+    verb, _, subject = text.partition(" ")
+    if verb in STEP_SYNTAX:
+        return parse_step(text)
+    # `add` alone adds a node. With arguments, it is a request that increments a counter.
+    if verb in ORDERS and re.fullmatch(r"[a-z0-9,>]{0,100}", subject):
+        return ManualFault(ORDERS[verb], subject)
+    kind, node, key, *rest = shlex.split(text)
+    value = rest.pop(0) if kind == "put" and rest else ""
+    if not re.fullmatch(r"n[0-9]{1,2}( [a-z]+=[0-9])*", " ".join([node, *rest])):
+        raise ValueError(text)
+    options = {name: int(digit) for name, digit in (word.split("=") for word in rest)}
+    request = {"number": number, "kind": kind, "node": node, "key": key.encode()}
+    return msgspec.convert(
+        options | request | {"value": value.encode()}, ManualRequest, strict=False
+    )

@@ -1,0 +1,149 @@
+"""Tests of the links that reproduce a simulation: their format, their limits and their replay."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import fields, replace
+
+import masterless
+from cluster.config import SECOND
+from cluster.facts import Fact
+from cluster.sim.interactive.commands import ManualFault, Play, Replay, Setup
+from cluster.sim.interactive.links import (
+    DEFAULT_SETUP,
+    MAY_DIFFER,
+    RANGES,
+    Link,
+    LinkError,
+    format_link,
+    link_notice,
+    parse_link,
+    simulator_fingerprint,
+)
+from cluster.sim.interactive.manual_requests import ManualRequest
+from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
+from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand
+
+TYPED = st.characters(exclude_categories=["Cc", "Cs"])
+QUIET = replace(DEFAULT_SETUP, nodes=3, rooms=0, answers_per_s=0)
+
+
+def play(session: WatchSession, seconds: float) -> list[Fact]:
+    facts: list[Fact] = []
+    while True:
+        response = session.handle_command(Play(START + round(seconds * SECOND), SECOND))
+        facts += response.facts
+        if not response.behind:
+            return facts
+
+
+def opened(text: str) -> WatchSession:
+    link, session = parse_link(text), WatchSession()
+    session.handle_command(Replay(link.setup, link.actions, link.shown_from))
+    return session
+
+
+def test_a_link_written_by_hand_is_parsed() -> None:
+    link = parse_link(
+        "https://example.org/a/#seed=7&architecture=majority&do=9+heal&do=8.5+cut+n1,n2"
+    )
+    assert link.setup == replace(DEFAULT_SETUP, seed=7, architecture="majority")
+    assert link.actions == (
+        (START + 8_500_000, ManualFault("cut", "n1,n2")),
+        (START + 9_000_000, ManualFault("heal")),
+    )
+
+
+@settings(max_examples=40)
+@given(st.text(TYPED, min_size=1), st.text(TYPED), st.integers(0, 1_800 * SECOND))
+def test_a_link_keeps_any_key_value_and_time(key: str, value: str, at: int) -> None:
+    put = ManualRequest(-1, "put", NodeId("n2"), key.encode(), value.encode(), w=1)
+    link = Link(replace(QUIET, replicas=2), ((START + at, put),), START + at, "abc", "ring")
+    assert parse_link(f"#{format_link(link)}") == link
+
+
+def test_a_shared_run_gives_the_same_facts() -> None:
+    first = WatchSession()
+    first.handle_command(QUIET)
+    facts = play(first, 2.000_003)
+    facts += first.handle_command(ManualRequest(1, "put", NodeId("n1"), b"a b", b"c")).facts
+    facts += play(first, 2.5) + first.handle_command(ManualFault("kill", "n3")).facts
+    facts += play(first, 4)
+    assert play(opened(f"#{format_link(Link(QUIET, first.actions))}"), 4) == facts
+
+
+def test_step_choices_apply_in_order_whatever_their_times() -> None:
+    session = opened("#nodes=3&rooms=0&answers_per_s=0&at=9&do=3+step&do=4+put+n1+k+v&do=5+deliver")
+    facts, until = play(session, 9), session.simulation.world.now
+    assert len(session.actions) == 3
+    assert until < START + 4 * SECOND
+    again = opened(f"#{format_link(Link(QUIET, session.actions, until))}")
+    assert play(again, 9) == facts
+    assert not session.handle_command(StepCommand("run")).refused
+
+
+def test_the_first_action_of_the_user_discards_the_rest_of_the_link() -> None:
+    session = opened("#nodes=3&rooms=0&at=1&do=2+kill+n2")
+    assert session.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
+    play(session, 1)
+    session.handle_command(ManualFault("kill", "n3"))
+    play(session, 2.1)
+    assert session.actions == ((START + SECOND, ManualFault("kill", "n3")),)
+
+
+def test_an_impossible_action_is_reported_and_skipped() -> None:
+    session = opened("#nodes=3&do=0.1+kill+n9&do=0.2+kill+n2")
+    assert session.handle_command(Play(START + SECOND, 60 * SECOND)).rejection == "unknown-node"
+    play(session, 0.3)
+    assert [action for _, action in session.actions] == [ManualFault("kill", "n2")]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "seed=1", "#nodes=13", "#nodes=2", "#nodes=12&do=1+add", "#rooms=41", "#seed=-1", "#seed=x",
+        "#answers_per_s=nan", "#answers_per_s=1e-320", "#faults=rm", "#function=os:system", "#at=1801",
+        "#do=1801+heal", "#do=-1+heal", "#do=1", "#do=1+eval+1", "#do=1+put+n1", "#do=1+get+n1+'",
+        "#do=1+get+n1+k+r=99", "#do=1+kill+%3Cb%3E", "#lesson=x", "#do=1+get+n1+%1B[2J", "#tab=" + "x" * 16_000,
+        "#" + "do=1+heal&" * 501,
+    ],
+    ids=lambda text: text[:30],
+)  # fmt: skip
+def test_a_link_beyond_the_limits_is_rejected(text: str) -> None:
+    with pytest.raises(LinkError):
+        parse_link(text)
+
+
+@settings(max_examples=60)
+@given(
+    st.sampled_from(["do=1+", "do=1+put+", "seed=", "at=", "profile=", ""]), st.text(max_size=20)
+)
+def test_any_text_gives_a_link_or_a_printable_error(prefix: str, text: str) -> None:
+    message = ""
+    try:
+        parse_link(f"#{prefix}{text}")
+    except LinkError as error:
+        message = str(error)
+    assert message.isprintable()
+
+
+def test_every_number_of_a_setup_has_a_limit() -> None:
+    assert {field.name for field in fields(Setup) if field.type in (int, float)} == set(RANGES)
+
+
+def test_another_fingerprint_gives_a_warning() -> None:
+    ours = simulator_fingerprint()
+    assert link_notice(parse_link("#sim=00000000"), ours) == MAY_DIFFER
+    assert link_notice(parse_link(f"#sim={ours}"), ours) == link_notice(Link(), ours) == ""
+
+
+@pytest.mark.parametrize("arguments", [["#nodes=99"], ["#seed=1", "--seed", "2"], ["#lesson=1"]])
+def test_sim_rejects_an_unusable_link(
+    arguments: list[str], capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert masterless.main(["sim", *arguments]) == 2
+    assert "link" in capsys.readouterr().err
