@@ -23,6 +23,8 @@ class StepEvents(Struct):
     closures: list[Closure] = []
     changes: list[tuple[str, str]] = []
     """The changes of disks and member lists, as (node, verb phrase)."""
+    timers: list[str] = []
+    """The labels of the timers that fired while messages were travelling."""
     results: list[str] = []
     """A clause for each operation that ended."""
 
@@ -31,7 +33,8 @@ def explain(action: str, events: StepEvents, otherwise: str) -> str:
     """Return one sentence with the user's action and its effects. `otherwise` is the clause to use
     if nothing happened.
     """
-    clauses = [*_losses(events), *_node_actions(events), *events.results] or [otherwise]
+    timers = (f'the timer "{label}" fired meanwhile' for label in events.timers)
+    clauses = [*_losses(events), *timers, *_node_actions(events), *events.results] or [otherwise]
     effects = _join(list(filter(None, clauses)), ", and ")
     return f"You {action}{'; ' * bool(effects)}{effects}."
 

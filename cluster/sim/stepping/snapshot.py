@@ -20,7 +20,8 @@ from typing import Any
 
 from msgspec import Struct
 
-_VALUES = (str, bytes, int, float, type(None), type, Enum, ModuleType, CodeType, range)
+_VALUES = (str, bytes, int, float, type(None), type, Enum, ModuleType, CodeType, type(cache(len)))
+"""The types whose instances aren't saved. The entries of a function cache can't be restored safely."""
 _UNSET = object()
 
 
@@ -55,10 +56,9 @@ class Snapshot:
             return ()
         if isinstance(item, FunctionType):
             return (*(item.__closure__ or ()), *(item.__defaults__ or ()))
-        if names := _attribute_names(type(item)):
-            keep(partial(_reassign, item, {name: _read(item, name) for name in names}))
-        attributes = getattr(item, "__dict__", None)
-        return (attributes, *gc.get_referents(item))
+        if fields := {name: _read(item, name) for name in _attribute_names(type(item))}:
+            keep(partial(_reassign, item, fields))
+        return (getattr(item, "__dict__", None), *fields.values(), *gc.get_referents(item))
 
 
 @cache

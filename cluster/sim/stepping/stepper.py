@@ -156,7 +156,7 @@ class Stepper:
         """Run an action as one step, and return the sentence that explains it. `action` returns a
         clause in the past tense, such as "killed n3". Outside step mode, no time passes.
         """
-        world, focus = self._world, self._focus
+        focus = self._focus
         if not self.active:
             return f"You {action()}."
         before = {key: focus.stored(key) for key in focus.keys}
@@ -164,9 +164,9 @@ class Stepper:
         events = self._events = StepEvents()
         clause = action()
         self._state = None
-        world.until(self._is_settled, SETTLE_MAX_US)
-        world.until(self._offers_choice, QUEUE_WAIT_US)
-        world.until(self._is_settled, SETTLE_MAX_US)
+        self._run_until(self._is_settled, SETTLE_MAX_US)
+        self._run_until(self._offers_choice, QUEUE_WAIT_US)
+        self._run_until(self._is_settled, SETTLE_MAX_US)
         self.gate.discard_undeliverable()
         notes = [note for key, old in before.items() for note in self._disk_changes(key, old)]
         events.changes[:0] = [(note.node, note.text) for note in notes]
@@ -176,6 +176,18 @@ class Stepper:
         self._steps += 1
         self._sentence = explain(clause, events, self._describe_no_effect())
         return self._sentence
+
+    def _run_until(self, condition: Callable[[], bool], limit_us: int) -> None:
+        """Advance time within a step, and record the listed timers that fire meanwhile."""
+        world, end = self._world, self._world.now + limit_us
+        while not condition() and world.now < end:
+            timers = self._focus.timers()
+            before_timer = timers[0].remaining_us - 1 if timers else limit_us
+            if before_timer:
+                world.until(condition, min(before_timer, end - world.now))
+            else:
+                self._events.timers.append(timers[0].label)
+                world.run(world.now + 1)
 
     def _offers_choice(self) -> bool:
         unfinished = any(not call.result for call in self._focus.calls)
@@ -191,8 +203,14 @@ class Stepper:
         )
 
     def _disk_changes(self, key: bytes, before: dict[str, Versions]) -> list[StepNote]:
+        """Describe the new versions of a key, and say so if no followed message brought them."""
+        delivered = (f for f in self._events.ended if f.fate == "delivered" and f.key == key)
+        causes = {flight.receiver: "" for flight in delivered if flight.followed}
         return [
-            StepNote(node, f"stored {format_key(key)} = {format_values(versions)}")
+            StepNote(
+                node,
+                f"stored {format_key(key)} = {format_values(versions)}{causes.get(node, ' in the background')}",
+            )
             for node, versions in self._focus.stored(key).items()
             if not same_versions(before.get(node, EMPTY), versions)
         ]

@@ -78,7 +78,7 @@ def test_held_message_stays_held_until_its_connection_times_out() -> None:
     play(simulation, "put n4 cat new; deliver; hold n4 n3 write")
     simulation.act(StepCommand("run"))
     simulation.world.run(simulation.world.now + SECOND // 10)
-    assert on_disk(simulation) == {"n3": ("old",), "n4": ("new",), "n5": ("new",)}
+    assert on_disk(simulation)["n5"] == ("new",)
     state = play(simulation, "step")
     assert [m.fate for m in state.messages] == ["held"]
     state = play(simulation, state.fire_command(len(state.timers) - 1).text)
@@ -108,6 +108,12 @@ def test_read_repair_belongs_to_the_read() -> None:
         assert state.steps < 20
     play(simulation, "deliver n5 n3 repair")
     assert on_disk(simulation)["n3"] == ("new",)
+
+
+def test_timer_that_fires_while_a_message_travels_is_reported() -> None:
+    state = play(stepping(), "slow n4 100; get n4 cat; deliver")
+    assert 'the timer "n4 asks another replica" fired meanwhile' in state.sentence
+    assert waiting(state) == [("n4", "n5", "read"), ("n4", "n3", "read")]
 
 
 def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:

@@ -13,6 +13,7 @@ from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import LANE_GAP_MIN, DiagramStyle, Lane, paint_diagram
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
+from tui.status.text.quorums import quorum_rule
 from tui.view.stepping import StepView
 
 _NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
@@ -61,11 +62,12 @@ def _lanes(scene: Scene, rows: list[SequenceRow], width: int) -> list[Lane]:
 
 
 def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
-    state = steps.state
+    state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
     area = paint_panel(
         frame,
         box,
         "Sequence",
+        subtitle=f"N={rule.n} R={rule.r} W={rule.w}" if rule is not None and state.key else "",
         status=[f"{scene.selected} selected"] if scene.selected else (),
         status_role="accent",
         legend=[[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]],
