@@ -92,7 +92,7 @@ def _run(system: System, plan: Sequence[tuple[int, Sequence[str] | None]], outpu
         if current.void:
             print(f"    void: {current.void}")
         sys.stdout.flush()
-        if line["result"] != "passed":
+        if line["result"] != "passed" or "rebuilt" in line:
             current.save(output / f"seed-{seed}")
         for node in system.rig.nodes:
             system.rig.log(node).write_bytes(b"")

@@ -60,7 +60,7 @@ def run_isolated(command: Command) -> int:
         [*_UNSHARE, *shell, *command],
         stdin=subprocess.DEVNULL,
         env=environment | {"PATH": _PATH, "PYTHONPATH": str(ROOT)},
-        start_new_session=True,
+        process_group=0,
     ) as process:
         try:
             return process.wait()
@@ -80,7 +80,7 @@ def until(condition: Callable[[], object], what: str, within_s: float = 120.0) -
         if monotonic() > deadline:
             raise RigError(f"timed out waiting for {what}{last_error}")
         sleep(pause_s)
-        pause_s = min(pause_s * 1.5, 2.0)
+        pause_s = min(pause_s * 1.5, 1.0)
 
 
 def in_parallel(function: Callable[[Item], Result], items: Iterable[Item]) -> dict[Item, Result]:
@@ -181,7 +181,7 @@ class Rig:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                start_new_session=True,
+                process_group=0,
             )
 
     def running(self) -> list[int]:

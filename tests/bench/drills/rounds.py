@@ -150,7 +150,7 @@ class Round:
             before, readable = after, self._readable()
             entries = [n for n in self._entry_order if n in readable and self._avoids_stopped_entry]
             listings = ((entries or self._entry_order)[:1], self.rig.nodes)
-            reports = [self._status(listed) for listed in listings]
+            reports = [*in_parallel(self._status, map(tuple, listings)).values()]
             after = _experience(self.system)
             self._trace.append({"before": before.failures(), "after": after.failures()})
             is_steady = before.failing == after.failing and readable == self._readable()
@@ -185,19 +185,19 @@ class Round:
     def _judge_recovery(self) -> None:
         """Require a healthy verdict. The nodes get their detection time to notice the recovery."""
         deadline = monotonic() + self.system.detection_s
-        for listed in (self.rig.nodes, self._entry_order[:1]):
-            for _ in range(ATTEMPTS):
-                is_due = monotonic() >= deadline
-                report = self._status(listed)
-                if report.is_healthy:
-                    break
-                if is_due and self.system.is_whole() and not _experience(self.system).failing:
-                    self.violations.append(Violation("not-healthy", report.verdict))
-                    return
-                _await_recovery(self.system)
-                sleep(max(deadline - monotonic(), 0))
-            else:
-                raise RigError("the cluster didn't stay recovered")
+        listings = [self.rig.nodes, (self._entry_order[0],)]
+        for _ in range(ATTEMPTS):
+            is_due = monotonic() >= deadline
+            reports = in_parallel(self._status, listings)
+            listings = [listed for listed, report in reports.items() if not report.is_healthy]
+            if not listings:
+                return
+            if is_due and self.system.is_whole() and not _experience(self.system).failing:
+                self.violations.append(Violation("not-healthy", reports[listings[0]].verdict))
+                return
+            _await_recovery(self.system)
+            sleep(max(deadline - monotonic(), 0))
+        raise RigError("the cluster didn't stay recovered")
 
     def _status(self, listed: Sequence[int], *options: str) -> Report:
         arguments = (self.system.address(listed), *self.system.status_options, *options)
