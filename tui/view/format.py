@@ -187,7 +187,7 @@ _WORD: Final = re.compile(r"\d+|[^\W\d_]+|.")
 
 def listed(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
     """Join names with spaces, or return their count if there are more than `limit`."""
-    return " ".join(names) if len(names) <= limit else f"{len(names)} nodes"
+    return " ".join(names) if len(names) <= limit else f"{len(names):,} nodes"
 
 
 def joined(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:

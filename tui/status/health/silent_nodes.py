@@ -118,7 +118,7 @@ def _describe_silent_external(
     return "good", statement(
         "node-silent",
         f"{members_text}; {rest}",
-        f"{members_text}; {len(silent)} {verb} not polled",
+        f"{members_text}; {len(silent):,} {verb} not polled",
         subcode="not-polled",
         nodes=silent,
     )
@@ -134,7 +134,7 @@ def _describe_reported_members(membership: Agreement, silent: list[NodeId]) -> s
     """Return a phrase such as "n1 and n2 report all 5 members alive"."""
     observers = membership.observers
     count = len(observers) + len(silent)
-    return f"{with_verb(observers, 'reports', 'report')} all {count} members alive"
+    return f"{with_verb(observers, 'reports', 'report')} all {count:,} members alive"
 
 
 def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:

@@ -100,8 +100,7 @@ class BlockedProcessReader:
         rows, machines = await self._remote.lists(SUSPECTS, 2)
         suspects = {suspect.process: suspect for suspect in _parse_blocked_candidates(rows)}
         calls = await self._read_queued_calls([*suspects])
-        idle = as_pids([row[-1] for row in machines if isinstance(row, tuple) and row])
-        postponed = await self.machines.read(idle)
+        postponed = await self.machines.read(as_pids(machines))
         suspects |= {pid: _BlockedCandidate(pid, False, ()) for pid in postponed}
         calls |= {pid: each.oldest for pid, each in postponed.items()}
         starting = [pid for pid, suspect in suspects.items() if suspect.is_starting_child]

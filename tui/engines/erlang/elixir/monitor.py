@@ -73,6 +73,8 @@ class ApplicationMonitor:
             self._urgent_until = self._clock() + URGENT_S
         self._connections = connections
         self._collect_callee_names()
+        for node in self._nodes.values():
+            node.reader.trackers = node.member.responses.libraries.trackers
         deadline = self._clock() + wait_s
         # The first round finds the libraries, and the second round reads them.
         for _ in range(2):
@@ -198,6 +200,7 @@ def _application_state_of(node: _MonitoredNode, at: int) -> ApplicationState:
             strip_elixir_prefix(tracker.name): count_shards(tracker.name, reader.registered)
             for tracker in answers.libraries.trackers
         },
+        presences=reader.presences,
     )
 
 

@@ -22,12 +22,14 @@ from tui.engines.erlang.elixir import horde
 from tui.engines.erlang.elixir.blocked import BlockedProcessReader
 from tui.engines.erlang.elixir.horde import HordeReader, HordeState
 from tui.engines.erlang.elixir.names import NAMES_MAX, RegistryNames, read_registry_names
+from tui.engines.erlang.elixir.presence import Presences, read_presences, rows_to_scan
 from tui.engines.erlang.elixir.programs import INVENTORY
 from tui.engines.erlang.elixir.pubsub import PubSubState, read_pubsubs
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.elixir.rings import RingReader
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.elixir.traffic import read_traffic
+from tui.engines.erlang.readers.libraries import Tracker
 from tui.engines.erlang.readers.processes import CALL_S
 from tui.engines.erlang.replies import atoms
 from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
@@ -44,6 +46,8 @@ NAMES_PER_S: Final = 1_000
 """Number of names that a node examines per second at most, unless the reads are urgent."""
 PROCESSES_PER_S: Final = 10_000
 """Number of processes that a node scans per second at most, unless the reads are urgent."""
+PRESENCE_ROWS_PER_S: Final = 100_000
+"""Number of rows of trackers that a node scans per second at most, unless the reads are urgent."""
 URGENT_SPEEDUP: Final = 10
 PROCESSES_MAX: Final = 250_000
 """Number of processes above which a node isn't scanned for blocked servers."""
@@ -57,6 +61,7 @@ NO_RESPONSE: Final = "the node did not respond in time"
 INVENTORY_TOPIC: Final = "Horde, PubSub and libring"
 NAMES_TOPIC: Final = "the unique names"
 PUBSUB_TOPIC: Final = "the PubSub shards"
+PRESENCES_TOPIC: Final = "the presences"
 RINGS_TOPIC: Final = "the libring rings"
 BLOCKED_TOPIC: Final = "for hung processes"
 CALLEES_TOPIC: Final = "for deadlocks"
@@ -82,6 +87,9 @@ class ApplicationReader:
         """Whether the node is shutting down."""
         self.names: dict[str, RegistryNames] = {}
         self.pubsubs: dict[str, PubSubState] = {}
+        self.trackers: tuple[Tracker, ...] = ()
+        """The trackers whose presences are read."""
+        self.presences = Presences()
         self.traffic: dict[NodeId, PeerTraffic] = {}
         self.traffic_at = 0
         """Time of `traffic`, in microseconds since the Unix epoch."""
@@ -170,6 +178,10 @@ class ApplicationReader:
                 (PUBSUB_TOPIC, state_s, self._read_pubsubs),
                 (RINGS_TOPIC, state_s, self._read_rings),
             ]
+        if peers and (self.trackers or PRESENCES_TOPIC in self._jobs):
+            rows_s = rows_to_scan(self.trackers, len(peers) + 1) / PRESENCE_ROWS_PER_S
+            every_s = max(state_s, rows_s / (URGENT_SPEEDUP if urgent else 1))
+            reads.append((PRESENCES_TOPIC, every_s, lambda: self._read_presences(peers)))
         if self.called_names or self.callees:
             reads.append((CALLEES_TOPIC, scan_s, self._read_callee_pids))
         return [task for read in reads if (task := self._start_if_due(*read))]
@@ -248,6 +260,10 @@ class ApplicationReader:
     async def _read_pubsubs(self) -> None:
         has_pubsub = PUBSUB_SCOPE in self.registered
         self.pubsubs = await read_pubsubs(self._remote, self._node) if has_pubsub else {}
+
+    async def _read_presences(self, peers: frozenset[NodeId]) -> None:
+        copies = await read_presences(self._remote, self.trackers, sorted({self._node, *peers}))
+        self.presences = Presences(copies, self._clock())
 
     async def _read_rings(self) -> None:
         await self.rings.read(self._tables)

@@ -56,6 +56,10 @@ def _info_of_each_expr(name: str, items: Constant) -> Term:
     return call("lists", "zipwith", reference, variable(name), arguments)
 
 
+def _map_expr(module: str, function: str, items: Term) -> Term:
+    return call("lists", "map", fun_reference_expr(module, function, 1), items)
+
+
 def _first_expr(items: Term, count: int) -> Term:
     return call("lists", "sublist", items, literal(count))
 
@@ -104,16 +108,33 @@ RING_DIGESTS: Final = build_program(
         ("Count", _length("Some")),
         ("Rings", _call_each_expr("ets", "lookup", variable("Some"), Atom("ring"))),
         ("Digests", _call_each_expr("erlang", "phash2", variable("Rings"), 2**32)),
-        (
-            "Sizes",
-            call(
-                "lists", "map", fun_reference_expr("erlang", "external_size", 1), variable("Rings")
-            ),
-        ),
+        ("Sizes", _map_expr("erlang", "external_size", variable("Rings"))),
     ),
     ("Digests", "Sizes"),
 )
 """A program that returns a hash and the size in bytes of the libring ring in each table of `Some`."""
+PRESENCE_DIGESTS: Final = build_program(
+    (
+        ("Count", _length("Some")),
+        (
+            "Clocks",
+            call(
+                "lists",
+                "zipwith",
+                fun_reference_expr("ets", "select", 2),
+                variable("Some"),
+                variable("Selections"),
+            ),
+        ),
+        ("Totals", _map_expr("erlang", "length", variable("Clocks"))),
+        ("Sorted", _map_expr("lists", "sort", variable("Clocks"))),
+        ("Digests", _call_each_expr("erlang", "phash2", variable("Sorted"), 2**32)),
+    ),
+    ("Totals", "Digests"),
+)
+"""A program that applies one of the match specifications in `Selections` to each table of `Some`, and
+returns the number and a hash of each one's results.
+"""
 HORDE_STATUSES: Final = build_program(
     (
         (
@@ -172,28 +193,57 @@ _MONITOR_COUNT: Final[Constant] = [
         [(((Atom("length"), _FIRST), _SECOND),)],
     )
 ]
+_IS_HIBERNATING: Final[Constant] = [
+    (([(_ANY, 0), (_ANY, (Atom("erlang"), Atom("hibernate"), 3))], _FIRST), [], [_FIRST])
+]
+"""Before OTP 28, a hibernating process doesn't show which behaviour it runs."""
+_CALLBACK_MODULE: Final[Constant] = [
+    ((_FIRST, Atom("init"), 1), [], [_FIRST]),
+    (_ANY, [], [Atom("undefined")]),
+]
+
+
+def _most_monitored_expr(name: str, count: int) -> Term:
+    """Return an expression for the monitored processes in the list variable `name`, starting with
+    the one that has the most monitors.
+    """
+    watched = call("lists", "zip", _info_of_each_expr(name, Atom("monitored_by")), variable(name))
+    ranked = call("lists", "reverse", call("lists", "sort", selected(watched, _MONITOR_COUNT)))
+    return selected(_first_expr(ranked, count), [((_ANY, _FIRST), [], [_FIRST])])
+
+
+def _state_machines_expr(name: str) -> Term:
+    """Return an expression for the processes in the list variable `name` whose callback module is
+    that of a `gen_statem`.
+    """
+    initial_calls = _map_expr("proc_lib", "translate_initial_call", variable(name))
+    flags = call(
+        "lists",
+        "zipwith3",
+        fun_reference_expr("erlang", "function_exported", 3),
+        selected(initial_calls, _CALLBACK_MODULE),
+        *(
+            call("lists", "duplicate", _length(name), literal(a))
+            for a in (Atom("callback_mode"), 0)
+        ),
+    )
+    return _values_expr(call("lists", "zip", flags, variable(name)), Atom("true"))
+
+
 SUSPECTS: Final = build_program(
     (
         ("All", call("erlang", "processes")),
         ("Infos", _info_of_each_expr("All", [Atom("message_queue_len"), Atom("current_function")])),
         ("Pairs", call("lists", "zip", variable("Infos"), variable("All"))),
-        ("Idle", selected(variable("Pairs"), _IS_IDLE_MACHINE)),
-        ("Monitors", _info_of_each_expr("Idle", Atom("monitored_by"))),
-        ("Watched", call("lists", "zip", variable("Monitors"), variable("Idle"))),
-        ("Ranked", call("lists", "sort", selected(variable("Watched"), _MONITOR_COUNT))),
-        ("Machines", _first_expr(call("lists", "reverse", variable("Ranked")), MACHINES_MAX)),
+        ("Hibernating", selected(variable("Pairs"), _IS_HIBERNATING)),
+        ("Watched", _most_monitored_expr("Hibernating", SUSPECTS_MAX)),
+        ("Awake", selected(variable("Pairs"), _IS_IDLE_MACHINE)),
+        ("Idle", call("lists", "append", variable("Awake"), _state_machines_expr("Watched"))),
+        ("Machines", _most_monitored_expr("Idle", MACHINES_MAX)),
         ("Busy", selected(variable("Pairs"), _HAS_PENDING_WORK)),
         ("Some", call("lists", "sublist", variable("Busy"), literal(CANDIDATES_MAX))),
         ("Count", _length("Some")),
-        (
-            "Initial",
-            call(
-                "lists",
-                "map",
-                fun_reference_expr("proc_lib", "translate_initial_call", 1),
-                variable("Some"),
-            ),
-        ),
+        ("Initial", _map_expr("proc_lib", "translate_initial_call", variable("Some"))),
         (
             "Rows",
             call(
@@ -219,7 +269,7 @@ SUSPECTS: Final = build_program(
 )
 """A program that returns the OTP servers that have a short queue or are starting a process, as
 `[{InitialCall, Pid, CurrentFunction}, ...]`. It also returns the idle state machines that the most
-processes monitor, as `[{Monitors, Pid}, ...]`.
+processes monitor.
 """
 _IS_LOCAL: Final = (Atom("=:="), (Atom("node"), _FIRST), (Atom("node"),))
 _SERVER_INFO: Final = call(
@@ -294,12 +344,7 @@ call in their mailboxes. The requests themselves stay on the node.
 NEWEST_LINKS: Final = build_program(
     (
         ("Count", _length("Some")),
-        (
-            "Newest",
-            call(
-                "lists", "map", fun_reference_expr("lists", "max", 1), process_values("links", [0])
-            ),
-        ),
+        ("Newest", _map_expr("lists", "max", process_values("links", [0]))),
     ),
     ("Newest",),
 )
@@ -311,6 +356,7 @@ APPLICATION_PROGRAMS: Final = (
     INIT_STATUS,
     TRAFFIC,
     RING_DIGESTS,
+    PRESENCE_DIGESTS,
     HORDE_STATUSES,
     SUSPECTS,
     WATCHERS,

@@ -12,6 +12,7 @@ from tui.engines.erlang.dist.terms import Pid
 from tui.engines.erlang.elixir.blocked import BlockedProcess
 from tui.engines.erlang.elixir.horde import HordeState
 from tui.engines.erlang.elixir.names import RegistryNames
+from tui.engines.erlang.elixir.presence import Presences
 from tui.engines.erlang.elixir.pubsub import PubSubState
 
 
@@ -37,6 +38,7 @@ class ApplicationState(NamedTuple):
     """The processes of this node that blocked servers are calling, by registered name."""
     trackers: Mapping[str, int] = {}
     """The number of shards of each Phoenix tracker, such as a Presence module."""
+    presences: Presences = Presences()
 
 
 States: TypeAlias = Mapping[NodeId, ApplicationState]

@@ -25,6 +25,7 @@ READS: Final = frozenset(
         ("erlang", "external_size", 1), ("inet", "getstat", 2), ("init", "get_status", 0),
         ("lists", "zip3", 3), ("lists", "max", 1), ("lists", "append", 2), ("maps", "with", 2), ("sys", "get_state", 1),
         ("lists", "append", 1), ("lists", "last", 1), ("sys", "get_status", 2),
+        ("lists", "zipwith3", 4), ("erlang", "function_exported", 3), ("ets", "select", 2),
         ("rabbit_vhost", "list_names", 0), ("rabbit_vhost_sup_sup", "is_vhost_alive", 1),
     }
 )  # fmt: skip

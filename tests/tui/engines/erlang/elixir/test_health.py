@@ -7,6 +7,7 @@ from tui.engines.erlang.dist.terms import Atom, Map, Pid
 from tui.engines.erlang.elixir.health.checker import CONVERGES_US, ApplicationHealthChecker
 from tui.engines.erlang.elixir.horde import HordeMember, HordeState
 from tui.engines.erlang.elixir.names import GLOBAL, RegistryNames
+from tui.engines.erlang.elixir.presence import PresenceCopy, Presences
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import TEMPLATE, parse_ring
 from tui.engines.erlang.elixir.state import ApplicationState
@@ -100,6 +101,21 @@ def test_partition_reports_duplicates_but_not_each_disagreement():
     assert [(finding.subcode, finding.nodes) for finding in findings] == [
         ("name-runs-twice", (A, B))
     ]
+
+
+@pytest.mark.parametrize("replicates", [True, False])
+def test_presences_of_a_busy_node_are_reported_only_if_their_copy_stays_the_same(replicates):
+    def presences(total, second):
+        return {"presences": Presences({("Presence", A): PresenceCopy(total, (total,))}, second)}
+
+    checker = ApplicationHealthChecker()
+    for second in range(6):
+        states = cluster(presences(second + 1, second), presences(second * replicates, second))
+        findings, unsettled = checker.check(states, set(), START + second * 1_000_000)
+    assert ([f.subcode for f in findings], unsettled) == (
+        [] if replicates else ["presences-differ"],
+        False,
+    )
 
 
 def test_processes_that_move_one_after_another_are_not_duplicates():

@@ -175,10 +175,14 @@ async def test_node_that_shuts_down_slowly_is_not_reported_as_hung(shop):
     await until(shop.adapter, has_ended)
 
 
-@pytest.mark.parametrize("gate", ["gate", f"{{gate, '{B}'}}"], ids=["local", "remote"])
-async def test_state_machine_that_postpones_all_calls_is_reported(shop, gate):
+@pytest.mark.parametrize(
+    ("gate", "call"),
+    [("gate", "enter"), (f"{{gate, '{B}'}}", "enter"), ("gate", "doze")],
+    ids=["local", "remote", "hibernating"],
+)
+async def test_state_machine_that_postpones_all_calls_is_reported(shop, gate, call):
     await on_both(shop, "gate:start()")
-    await shop.a.evaluate(f"gate:callers({gate}, enter, 60)")
+    await shop.a.evaluate(f"gate:callers({gate}, {call}, 60)")
     host = shop.a if gate == "gate" else shop.b
     (finding,) = (await settled(shop)).findings
     assert (finding.subcode, finding.nodes) == ("calls-postponed", (host.name,))
@@ -214,4 +218,18 @@ async def test_presence_pools_separate_schemas_and_unread_registries_are_reporte
         ("tracker-pools-differ", True),
         ("mnesia-never-joined", False),
     }
-    assert [(check.subject, check.nodes) for check in poll.skipped_checks] == [("syn", (A, B))]
+    assert [(check.subject, check.nodes) for check in poll.skipped_checks] == [
+        ("syn", (A, B)),
+        ("the presences", (B,)),
+    ]
+
+
+async def test_presences_that_are_not_replicated_are_reported(shop, monkeypatch):
+    monkeypatch.setattr("tui.engines.erlang.elixir.monitor.READY_US", 0)
+    tracker = "'Elixir.Phoenix.Tracker'"
+    await on_both(shop, f"{tracker}:boot(2), {tracker}:track('{A}', 30), ok")
+    await shop.a.evaluate(f"{tracker}:track('{A}', 45), {tracker}:track('gone@host', 5)")
+    (finding,) = (await settled(shop)).findings
+    assert (finding.subcode, finding.nodes) == ("presences-differ", (A, B))
+    await shop.b.evaluate(f"{tracker}:track('{A}', 45)")
+    await until(shop.adapter, lambda poll: not subcodes(poll))

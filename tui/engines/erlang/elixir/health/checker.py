@@ -21,11 +21,13 @@ from tui.engines.erlang.elixir.health.processes import (
     find_hung_processes,
 )
 from tui.engines.erlang.elixir.health.routing import (
+    describe_stale_presences,
     find_pubsub_problems,
     find_ring_problems,
     find_tracker_problems,
 )
-from tui.engines.erlang.elixir.state import States
+from tui.engines.erlang.elixir.presence import StaleCopyTracker
+from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.findings import CandidateFinding, FindingTracker
 
 CONVERGES_US: Final = 4_000_000
@@ -41,6 +43,7 @@ class ApplicationHealthChecker:
 
     def __init__(self) -> None:
         self._tracker = FindingTracker()
+        self._copies = StaleCopyTracker()
         self._duplicated_since: dict[tuple[str, str], int] = {}
 
     @property
@@ -65,12 +68,15 @@ class ApplicationHealthChecker:
             for key, nodes in duplicates.items()
             if at - self._duplicated_since[key] >= CONVERGES_US
         }
+        presences = {node: state.presences for node, state in steady.items() if not state.is_new}
+        stale = self._copies.update(presences, connected_pairs(steady, presences))
         groups = (
             (find_hung_processes(steady), 0),
             (find_horde_problems(steady, states.keys(), reported), CONVERGES_US),
             (describe_duplicates(steady, lasting), 0),
             (find_pubsub_problems(steady), CONVERGES_US),
             (find_tracker_problems(steady), CONVERGES_US),
+            (describe_stale_presences(steady, stale), 0),
             (find_ring_problems(steady, states.keys()), CONVERGES_US),
         )
         findings, unsettled = self._tracker.update(
@@ -82,11 +88,14 @@ class ApplicationHealthChecker:
             at,
         )
         # The start of a problem that was timed before it became a candidate isn't known here.
-        timed = ("name-runs-twice", "deadlock", "supervisor-hung", "server-hung", "calls-postponed")
+        timed = (
+            "name-runs-twice", "deadlock", "supervisor-hung", "server-hung", "calls-postponed",
+            "presences-differ",
+        )  # fmt: skip
         predates = self._tracker.began + FIRST_READS_US
         return tuple(
             replace(finding, since=0)
             if finding.since <= predates or finding.subcode in timed
             else finding
             for finding in findings
-        ), unsettled or len(lasting) < len(duplicates)
+        ), unsettled or len(lasting) < len(duplicates) or self._copies.is_measuring

@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
 from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
+from tui.engines.erlang.elixir.presence import StaleCopy
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
 from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.erlang.hash_rings import format_removal
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
-from tui.view.format import joined
+from tui.view.format import counted, joined
 from tui.view.ring_ranges import differing_fraction, ownership_fractions
 
 
@@ -107,6 +108,28 @@ def find_tracker_problems(states: States) -> Iterator[tuple[str, Finding]]:
                 subcode="tracker-pools-differ",
             )
             yield name, finding
+
+
+def describe_stale_presences(
+    states: States, copies: Sequence[StaleCopy]
+) -> Iterator[tuple[str, Finding]]:
+    """Yield a `(name, finding)` pair for each tracker that has stopped replicating to some node."""
+    for name in sorted({copy.tracker for copy in copies}):
+        stale = [copy for copy in copies if copy.tracker == name]
+        _, origin, holder, copy = stale[0]
+        total = states[origin].presences.copies[name, origin].total
+        finding = Finding(
+            "views-differ",
+            f"The nodes list different presences in {name}",
+            f"{origin} tracks {counted(total, 'presence')}, and {holder} keeps an outdated list of "
+            f"{copy.total:,}",
+            tuple(sorted({node for each in stale for node in (each.origin, each.holder)})),
+            next_step="compare pubsub_server and broadcast_period of the tracker on the nodes, and "
+            "check whether its shards have long mailboxes",
+            short=f"The shards of {name} differ",
+            subcode="presences-differ",
+        )
+        yield name, finding
 
 
 def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[tuple[str, Finding]]:

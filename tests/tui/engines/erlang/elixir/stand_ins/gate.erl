@@ -16,6 +16,7 @@ callback_mode() -> handle_event_function.
 
 handle_event(cast, open, _, Data) -> {next_state, open, Data};
 handle_event({call, _}, wait, _, _) -> keep_state_and_data;
+handle_event({call, _}, doze, closed, _) -> {keep_state_and_data, [postpone, hibernate]};
 handle_event({call, _}, _, closed, _) -> {keep_state_and_data, [postpone]};
 handle_event({call, From}, _, open, _) -> {keep_state_and_data, [{reply, From, ok}]}.
 
