@@ -62,6 +62,8 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """
     traffic_includes_polls: bool = False
     """Whether the reported traffic includes messages that polling causes, in an unknown amount."""
+    needs_addresses: bool = False
+    """Whether members don't announce where they can be polled, so that the user must list them."""
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

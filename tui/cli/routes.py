@@ -5,9 +5,14 @@ from __future__ import annotations
 import argparse
 import re
 from collections.abc import Callable
+from time import monotonic
+from typing import Final
 
 from tui.cli.argument_types import ConfiguredAddress
 from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+
+LOGIN_MIN_S: Final = 3.0
+"""Seconds that a route may take to open even if `--wait` is shorter."""
 
 
 def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.Namespace) -> int:
@@ -25,7 +30,11 @@ def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.N
         options = parse_route(via, maps or ())
     except ValueError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
-    with open_route(options, all_threads=True):
+    wait_s, began_at = getattr(args, "wait", None), monotonic()
+    timeout_s = None if wait_s is None else max(wait_s, LOGIN_MIN_S)
+    with open_route(options, all_threads=True, timeout_s=timeout_s):
+        if wait_s is not None:  # The login is part of the wait.
+            args.wait = max(0.0, wait_s - (monotonic() - began_at))
         # A command that changes one node has no `--via`, and must not get an arbitrary pod.
         if hasattr(args, "via") and args.address and "://" not in args.address:
             args.address = entry_address(args.address)

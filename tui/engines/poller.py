@@ -18,8 +18,9 @@ secondary: a few of them are polled each time, and they keep no connection open.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from itertools import chain
 from math import inf
 from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
@@ -462,6 +463,17 @@ class Poller(Generic[Reply]):
                 e for e in self.endpoints if e.error is not None and _is_obsolete(e, listed)
             )
             self._announced = {id_: seen for id_, seen in self._announced.items() if id_ in listed}
+
+    def misdirected_members(self) -> Iterator[tuple[Endpoint[Reply], Endpoint[Reply]]]:
+        """Yield each member without an endpoint whose announced address leads to another node. The
+        pair has an unpolled endpoint for the member, and the endpoint of that node.
+        """
+        working = {e.address: e for e in self.endpoints if e.reply is not None and e.error is None}
+        for id_ in sorted(self._announced.keys() - {e.id for e in self.endpoints}):
+            if addresses := sorted(working.keys() & {*chain(*self._announced[id_])}):
+                member = Endpoint[Reply](addresses, self.wake, listed=False)
+                member.id = id_
+                yield member, working[member.address]
 
     def forget(self, endpoints: Iterable[Endpoint[Reply]]) -> None:
         """Stop polling former members. Addresses that the user listed are always polled."""

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from time import localtime, strftime
 from typing import Final
 
-from cluster.values.findings import ROUTE_FAILED, Finding
+from cluster.values.findings import OUT_OF_REACH, ROUTE_FAILED, Finding
 from cluster.values.members import NodeId
 from tui.routes.options import HostPort, parse_host_port
 from tui.routes.tunnel import Tunnel
@@ -72,6 +72,14 @@ def suggest_route_finding(addresses: Sequence[str]) -> Finding:
     text = f"To read every member, {route_advice(addresses)}"
     short = "To read every member, add --via or --map"
     return Finding("route-needed", text, alarm=False, short=short)
+
+
+def wrong_mapping_finding(name: NodeId, address: str, responder: NodeId) -> Finding:
+    """Return a notice that another node responds at the address that a member announces."""
+    return Finding(
+        OUT_OF_REACH, f"{name} was not reached", f"{address} leads to {responder}", (name,),
+        alarm=False, next_step="correct --map", subcode="wrong-mapping",
+    )  # fmt: skip
 
 
 def stray_pod_findings(names: Iterable[str]) -> tuple[Finding, ...]:

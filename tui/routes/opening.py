@@ -12,13 +12,15 @@ from tui.routes.tunnel import Tunnel
 
 
 @contextmanager
-def open_route(options: RouteOptions, *, all_threads: bool = False) -> Generator[Tunnel]:
+def open_route(
+    options: RouteOptions, *, all_threads: bool = False, timeout_s: float | None = None
+) -> Generator[Tunnel]:
     """Send the block's connections through a route. `all_threads` is as for `use_route`.
 
-    If the route can't be set up, the block still runs, and each connection fails.
+    If the route can't be set up within `timeout_s`, the block still runs, and each connection fails.
     """
     with closing(_create_tunnel(options)) as tunnel, use_route(tunnel, all_threads=all_threads):
-        tunnel.open()
+        tunnel.open(timeout_s)
         yield tunnel
 
 

@@ -89,10 +89,10 @@ class Tunnel:
 
     # --- The interface for other threads -----------------------------------------------------------
 
-    def open(self) -> None:
+    def open(self, timeout_s: float | None = None) -> None:
         """Set up the route, and return when it works or `failure` is set."""
         self._thread.start()
-        self._submit(self._guard(self._establish())).result()
+        self._submit(self._guard(self._establish_within(timeout_s))).result()
 
     def close(self) -> None:
         """Stop the route's programs and its thread."""
@@ -125,6 +125,12 @@ class Tunnel:
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
         return task
+
+    async def _establish_within(self, timeout_s: float | None) -> None:
+        try:
+            await asyncio.wait_for(self._establish(), timeout_s)
+        except TimeoutError:
+            raise RouteError(f"it was not ready within {timeout_s:g} s") from None
 
     async def _connect(self, announced: HostPort) -> socket.socket:
         if self.failure is not None:

@@ -19,6 +19,8 @@ from msgspec.structs import replace
 from cluster.runtime import clock
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.observed import SkippedCheck
+from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
 from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState
 from tui.engines.registry import ENGINES
@@ -27,6 +29,7 @@ from tui.routes.findings import (
     route_failed_finding,
     stray_pod_findings,
     suggest_route_finding,
+    wrong_mapping_finding,
 )
 from tui.routes.kubernetes import KubernetesTunnel
 from tui.routes.pods import list_pods_in_url
@@ -93,10 +96,28 @@ class RoutedAdapter:
                 doubts = doubt_findings(tunnel) if _has_unconfirmed_failure(poll) else ()
                 rows = self._mark_replaced_nodes_left(earlier, poll.silent)
                 self._last = replace(poll, rows=rows, findings=(*poll.findings, *doubts))
+                self._last = self._with_wrong_mappings(self._last)
                 return self._last
         last = self._last or Poll(clock.now(), every_us, {})
         findings = (route_failed_finding(tunnel, last.at), *last.findings)
         return replace(last, rows={}, findings=findings, unsettled=False, pending=())
+
+    def _with_wrong_mappings(self, poll: Poll) -> Poll:
+        """Explain the members that weren't read because their address is mapped to another node."""
+        adapter = self._adapter
+        if not self._tunnel.maps_addresses or not isinstance(adapter, PollingAdapter):
+            return poll
+        notices = [
+            wrong_mapping_finding(name, member.address, adapter.name_of(other))
+            for member, other in adapter.poller.misdirected_members()
+            if _opinions_of(poll, name := adapter.name_of(member)) == {MemberState.ALIVE}
+        ]
+        checks = (SkippedCheck("health", notice.detail, notice.nodes) for notice in notices)
+        return replace(
+            poll,
+            findings=(*poll.findings, *notices),
+            skipped_checks=(*poll.skipped_checks, *checks),
+        )
 
     def _mark_replaced_nodes_left(
         self, rows: dict[NodeId, PolledNode], silent: Collection[NodeId]

@@ -7,7 +7,7 @@ import socket
 import ssl
 import sys
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from threading import Thread
@@ -21,9 +21,11 @@ from tests.api.certificates import certificate
 from tests.tui.engines.erlang.fake import COOKIE, Fake, plain
 from tui.cli import settings
 from tui.routes.diagnostics import SshLog
-from tui.routes.options import HostPort
+from tui.routes.opening import open_route
+from tui.routes.options import HostPort, parse_route
 from tui.routes.tunnel import RouteError
 from tui.sources.polled import read_cluster
+from tui.status.health.verdict import verdict
 
 
 @pytest.fixture
@@ -90,6 +92,28 @@ def test_python_api_reports_the_route_and_a_closed_mapped_port(closed_port: int)
     assert raised.value.code == "route-failed"
     with pytest.raises(masterless.RequestError, match="either the node is down or the port"):
         masterless.inspect("127.0.0.2:7500", mapped={"127.0.0.2:7500": str(closed_port)})
+
+
+def test_wait_limits_a_login_that_hangs(tmp_path: Path, monkeypatch, capsys) -> None:
+    (tmp_path / "ssh").write_text('#!/bin/sh\n[ "$2" = -V ] || exec sleep 60\n')
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.setattr("tui.cli.routes.LOGIN_MIN_S", 0)
+    command = ["status", "redis://127.0.0.1", "--via", "ssh://bastion.invalid", "--wait", "0.5"]
+    assert masterless.main(command) == 3
+    assert "within 0.5 s" in capsys.readouterr().err
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs more loopback addresses")
+async def test_mapping_to_another_member_is_named() -> None:
+    cluster = pytest.importorskip("tests.tui.engines.cassandra.large").LargeCluster(3, 1)
+    first, _, third = cluster.hosts
+    await cluster.start()
+    with closing(cluster), open_route(parse_route(None, [f"{third}={first}"])):
+        view = (await read_cluster(cluster.address)).view
+    text = verdict(view, view.at).text
+    assert text.startswith(f"Unverified: could not check health on {third}: ")
+    assert f"leads to {first}; correct --map" in text
 
 
 def test_ssh_failures_are_attributed_to_their_own_addresses() -> None:

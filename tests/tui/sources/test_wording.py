@@ -1,8 +1,10 @@
 """Pins the verdicts and log lines for polled clusters."""
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.sim.interactive.commands import Setup
+from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tests.tui.sources import failover
 from tests.tui.sources.failover import AFTER, DEAD, S1
@@ -10,6 +12,7 @@ from tests.tui.sources.judged.parting import HALVES, LONG_NAMES, PARTED, WHOLE, 
 from tests.tui.sources.judged.unheard import LOST, NAMES, PLACE, SUSPECTLESS, Watch, lone_node
 from tui.cli.text.status_report import status
 from tui.dashboard.options import DashboardOptions, startup_progress
+from tui.engines.serf.adapter import SerfAdapter
 from tui.sources.simulated import SimSource
 from tui.status.health.verdict import verdict
 from tui.view.model import ClusterView
@@ -36,6 +39,7 @@ def parted(*phases, **options):
 SCENARIOS = {
     "healthy": healthy,
     "members not polled": lambda: Watch().look(NAMES[0]),
+    "addresses not given": lambda: Watch(SerfAdapter.info).look(NAMES[0]),
     "connection closed": lambda: healthy().look(*OTHERS, silent={LOST: "closed"}),
     "refuses": refusing,
     "refuses in the first poll": lambda: Watch().look(*OTHERS, silent={NodeId(PLACE): "refused"}),
@@ -64,6 +68,7 @@ SCENARIOS = {
 VERDICTS = {
     "healthy": "Healthy: 3 nodes are running and connected.",
     "members not polled": "Unverified: could not check health on s2 and s3: no report was received.",
+    "addresses not given": "Unverified: could not check health on s2 and s3: their addresses were not given.",
     "connection closed": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "refuses": "s3 refuses connections (1.0 s); no peer suspects it yet.",
     "refuses in the first poll": "s3 refuses connections; no peer suspects it yet.",
@@ -93,6 +98,13 @@ def verdict_text(scenario):
 @pytest.mark.parametrize("scenario", SCENARIOS)
 def test_verdict(scenario):
     assert verdict_text(scenario) == VERDICTS[scenario]
+
+
+@pytest.mark.parametrize(("heard", "state"), [(NAMES, "cut off"), (OTHERS, "down")])
+def test_reminder_calls_a_dead_member_down_only_if_it_does_not_respond(heard, state):
+    watch = healthy().look(*heard, lost=MemberState.DEAD, seconds=10)
+    view = replace(watch.view, troubles=(Finding("writes-refused", "Writes fail " + "x" * 70),))
+    assert f"{LOST} is still {state}." in verdict(view, watch.at).text
 
 
 def test_log_line_for_a_refused_connection():

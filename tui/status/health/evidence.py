@@ -18,7 +18,7 @@ from tui.status.state.agreement import Agreement, is_node_monitored
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import count_of, percent
 from tui.status.state.requirements import Shortfall, margin
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, traits_of
 from tui.status.text.finding_text import mid_sentence
 from tui.view.format import counted, joined, singular_or_plural, with_verb
 from tui.view.model import ClusterView
@@ -49,8 +49,13 @@ def unverified_checks(
     explained = {name for check in checks for name in check.nodes}
     if names := tuple(name for name in unread if name not in explained):
         errors = {view.nodes[n].poll_error if n in view.nodes else "" for n in names}
-        reason = (len(errors) == 1 and errors.pop()) or "no report was received"
-        checks.append(SkippedCheck("health", reason, names))
+        reason = "no report was received"
+        is_new = not any(view.nodes[n].reported_at for n in names if n in view.nodes)
+        if traits_of(view.nodes).needs_addresses and is_new and errors == {""}:
+            reason = (
+                f"{singular_or_plural(names, 'its address was', 'their addresses were')} not given"
+            )
+        checks.append(SkippedCheck("health", (len(errors) == 1 and errors.pop()) or reason, names))
     checks += [
         SkippedCheck("the whole cluster", mid_sentence(notice.impact, view.nodes))
         for notice in view.troubles

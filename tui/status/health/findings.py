@@ -90,6 +90,8 @@ class Assessment(Struct, frozen=True):
     evidence: Evidence = Evidence(())
     unverified: tuple[SkippedCheck, ...] = ()
     """Everything that a healthy verdict needs, but that wasn't verified."""
+    cut_off: tuple[NodeId, ...] = ()
+    """The nodes in `gone` that still send reports."""
 
     @property
     def alarms(self) -> tuple[Finding, ...]:
@@ -196,6 +198,7 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
         gone=case.gone,
         evidence=evidence,
         unverified=unverified,
+        cut_off=tuple(name for name in case.gone if name in membership.observers),
     )
 
 

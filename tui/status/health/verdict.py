@@ -181,13 +181,20 @@ def _with_failed_names(
     names = assessment.gone or silent
     if not 0 < len(names) <= SHORT_NAMES_MAX or any(part.named & {*names} for part in parts):
         return parts
-    text = f"{with_verb(names, 'is', 'are')} {'down' if assessment.gone else 'silent'}"
+    state = _absence(assessment, names) if assessment.gone else "silent"
+    text = f"{with_verb(names, 'is', 'are')} {state}"
     reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
     room = form.width - text_width(reminder.text) - len(form.separator)
     main = _main_part(view, now, first, form._replace(width=room))
     if main.named & {*names} and text_width(main.text) <= form.width:
         return [main]
     return [main, reminder] if text_width(main.text) <= room else [reminder, main]
+
+
+def _absence(assessment: Assessment, names: Sequence[NodeId]) -> str:
+    """Return the state of absent nodes. A node that still sends reports isn't down."""
+    states = {"cut off" if name in assessment.cut_off else "down" for name in names}
+    return " or ".join(sorted(states, reverse=True))
 
 
 def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> _Part:
@@ -310,7 +317,7 @@ def _fit(
             break
         reminded |= unnamed  # The reminder can displace a part that named other nodes.
         names = [name for name in assessment.gone if name in reminded]
-        text = f"{with_verb(names, 'is', 'are')} still down"
+        text = f"{with_verb(names, 'is', 'are')} still {_absence(assessment, names)}"
         reminder = _Part(statement("still-gone", text, nodes=names), f"{text}{form.end}")
         shown = _fill([*parts[: assessment.lead], reminder, *parts[assessment.lead :]], form)
     return shown

@@ -17,6 +17,7 @@ FIRST_POLLS_US: Final = 5_000_000
 """Time after the first poll in which a problem can be found that began before it."""
 _DEFAULT_TRAITS: Final = SystemTraits()
 _RECORDED_TRAITS: Final = {
+    "Serf": SystemTraits(needs_addresses=True),
     **dict.fromkeys(("etcd", "Erlang"), SystemTraits(checks_quorum=True)),
     **dict.fromkeys(("Redis", "Valkey"), SystemTraits(
         checks_quorum=True, crc16_slots=True, stage_titles=(("suspected", "PFAIL"), ("dead", "FAIL")),
