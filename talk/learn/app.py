@@ -15,8 +15,10 @@ from msgspec.structs import replace
 from textual.binding import Binding, BindingType
 
 from cluster.values.members import NodeId
-from talk.learn.backends import LessonBackend
-from talk.learn.controls import UserControl, control_for_action
+from cluster.values.steps import MESSAGE_VERBS, parse_step
+from talk.deck.model import Act
+from talk.learn.backends import LessonBackend, PacedLessonBackend
+from talk.learn.controls import UserControl, control_for_action, is_same_step
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
@@ -59,6 +61,16 @@ _LESSON_KEYS: Final[tuple[FooterKey, ...]] = (
     ("e", "explain", "explain"),
     ("q", "quit", "quit"),
 )
+_CHALLENGE_KEYS: Final[tuple[FooterKey, ...]] = (
+    ("↑↓", "node", None),
+    ("w", "write", "write"),
+    (":", "command", "command"),
+    ("d", "step mode", "step_mode"),
+    ("ctrl+r", "restart", None),
+    ("?", "all keys", "help"),
+    ("t", "all lessons", "tutorial"),
+    ("q", "quit", "quit"),
+)
 _MORE_KEYS: Final[tuple[FooterKey, ...]] = (("r", "replay slowly", "replay"), ("?", "help", "help"))
 
 
@@ -93,6 +105,7 @@ class TutorialApp(MasterlessApp):
             appearance=appearance,
             store=reader,
             read_replicas=reader.read_replicas,
+            steps=reader,
             tutorial=True,
         )
         super().__init__(
@@ -138,7 +151,10 @@ class TutorialApp(MasterlessApp):
             await self.session.stop()
         lesson, self._requested = self._requested, None
         assert lesson is not None
-        self.session = LessonSession(lesson, self._new_backend())
+        backend = self._new_backend()
+        if lesson.needs_simulator and not backend.simulated:
+            backend = PacedLessonBackend(1)
+        self.session = LessonSession(lesson, backend)
         title = "simulated" if self.session.backend.simulated else "lesson"
         self.options = replace(self.options, title=title)
         self.session.performance.listeners.append(
@@ -154,7 +170,8 @@ class TutorialApp(MasterlessApp):
         if self.session is None:
             return
         state = self.session.state
-        action = state.step.action if state.next_action == "act" else None
+        is_due = state.next_action == "act" and not state.step.is_challenge
+        action = state.step.action if is_due else None
         if (
             action
             and action.verb == "quorum"
@@ -173,18 +190,36 @@ class TutorialApp(MasterlessApp):
             self.animations.begin(state.lesson.deck)
         if state.detour:
             return
+        is_guided = state.is_awaiting_user and not state.step.is_challenge
         if state.phase != "running":
             self.keys.quorums = self.session.backend.quorums
-        node = control_for_action(state.step.action).node if state.is_awaiting_user else ""
+        if state.step.is_challenge and state.showing_result:
+            self._announce_success()
+        if is_guided and state.step.action is not None:
+            self._select_message(state.step.action)
+        node = control_for_action(state.step.action).node if is_guided else ""
         self.state.selection = replace(
             self.state.selection, selected=NodeId(node) if node else None
         )
         view = displayed_diagram(state)
+        self.state.step_screen = "home" if view and view.options.get("panel") == "steps" else "flow"
         if (
             view is not None
             and view.options.get("key", self.keys.followed_key) != self.keys.followed_key
         ):
             self.keys.track_key(view.options["key"])
+
+    def _announce_success(self) -> None:
+        """Return to the card, because the reader may have solved the challenge on another tab."""
+        self.state.selection = replace(self.state.selection, screen="home", help=False)
+
+    def _select_message(self, action: Act) -> None:
+        """Select the waiting message that a step's action is about."""
+        self.steps.sync()
+        if self.steps.view is not None and action.verb in MESSAGE_VERBS:
+            for index, message in enumerate(self.steps.view.state.messages):
+                if is_same_step(action, message.command(parse_step(action.command_text).verb)):
+                    self.steps.select(index)
 
     # --- keys ------------------------------------------------------------------------------------
 
@@ -289,6 +324,10 @@ class TutorialApp(MasterlessApp):
         control = control_for_action(state.step.action)
         if self._page < self._pages - 1:
             self._page += 1
+        elif state.has_broken_rule:
+            self.action_restart()
+        elif state.has_open_challenge:
+            state.hint, self._page = (state.hint + 1) % (len(state.step.hints) + 1), 0
         elif state.next_action == "choose":
             self.state.show_notice(f"Not yet: {CHOOSE_FIRST}.")
         elif state.next_action == "act" and control.key_label != "enter":
@@ -355,7 +394,10 @@ class TutorialApp(MasterlessApp):
             tabs: tuple[FooterKey, ...] = (("2-0", "other tabs", None),)
             if session.state.has_open_question:
                 tabs = ()
-            paint_lesson_footer(frame, scene, (*past, *_LESSON_KEYS, *tabs, *_MORE_KEYS))
+            keys = _CHALLENGE_KEYS if session.state.has_open_challenge else _LESSON_KEYS
+            paint_lesson_footer(
+                frame, scene, (*past, *keys, *tabs, *(_MORE_KEYS if keys is _LESSON_KEYS else ()))
+            )
         return frame
 
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:

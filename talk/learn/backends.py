@@ -13,9 +13,12 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
 from cluster.lab.lab_facts import LabError
+from cluster.sim.interactive.commands import UserAction
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
+from cluster.sim.interactive.session import WatchedWorld
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
 from talk.learn.lesson import KEY_VERBS
 from talk.stage.backend import ActResult, Progress, TalkBackend, TalkBackendError
@@ -24,11 +27,13 @@ from tui.commands import parse_quorums
 from tui.sources.simulated_keys import build_key_replicas, to_request, with_result
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums, describe_operation
+from tui.view.stepping import Steppable
 
+_POLL_S: Final = 0.02
 NO_CLUSTER: Final = "The lesson's cluster is not running."
 
 
-class LessonBackend(TalkBackend, Protocol):
+class LessonBackend(TalkBackend, Steppable, Protocol):
     operations: list[KeyOperation]
     """The finished reads and writes, oldest first. The session clears the list for a new cluster."""
     quorums: Quorums
@@ -56,11 +61,17 @@ async def perform_key_action(backend: LessonBackend, action: Act) -> ActResult:
     if action.verb == "quorum":
         backend.quorums = parse_quorums(" ".join(action.args))
         return ActResult("set the quorums")
+    return ActResult(describe_operation(await backend.send(_operation_of(backend, action))))
+
+
+def _operation_of(backend: LessonBackend, action: Act) -> KeyOperation:
     key, *value, node = action.args
-    kind = "put" if action.verb == "write" else "get"
-    r, w = backend.quorums.r, backend.quorums.w
-    operation = KeyOperation(kind, key, "".join(value), NodeId(node), backend.now, r=r, w=w)
-    return ActResult(describe_operation(await backend.send(operation)))
+    if increments := action.verb == "increment":
+        key, node, *value = action.args
+    return KeyOperation(
+        "get" if action.verb == "read" else "put", key, "".join(value), NodeId(node), backend.now,
+        r=backend.quorums.r, w=backend.quorums.w, increments=increments,
+    )  # fmt: skip
 
 
 class SimulatedLessonBackend(SimulatedBackend):
@@ -70,22 +81,62 @@ class SimulatedLessonBackend(SimulatedBackend):
         super().__init__(seed)
         self.operations: list[KeyOperation] = []
         self.quorums = Quorums()
-        self._requests = 0
+        self._sent: list[KeyOperation] = []
+        """Every request, with its result once it has one. The index is the request's number."""
+        self._finished_after: dict[int, int] = {}
+        """For each index of `operations`, the number of actions that preceded the result."""
+
+    @property
+    def stepping(self) -> StepState | None:
+        return self._watched.stepper.state() if self._watched is not None else None
+
+    async def step(self, command: StepCommand) -> str:
+        if self._watched is None:
+            raise LabError(NO_CLUSTER)
+        try:
+            return self._act(self._watched, command)
+        except TalkBackendError as error:
+            raise LabError(str(error)) from None
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
-        if act.verb in KEY_VERBS:
+        if act.verb not in KEY_VERBS:
+            return await super().perform(act, progress)
+        if self._watched is None or self.stepping is None or act.verb == "quorum":
             return await perform_key_action(self, act)
-        return await super().perform(act, progress)
+        self._submit(self._watched, _operation_of(self, act))  # Later steps decide its outcome.
+        return ActResult("sent the request")
 
     async def send(self, operation: KeyOperation) -> KeyOperation:
         if (watched := self._watched) is None:
             return replace(operation, outcome="failed", detail=NO_CLUSTER)
-        self._requests += 1
-        watched.act(to_request(self._requests, operation))
-        while not (results := watched.requests.take_results()):  # A request always times out.
-            await self.pass_time(10 * MS)
-        self.operations.append(with_result(operation, results[0]))
-        return self.operations[-1]
+        number = self._submit(watched, operation)
+        while self._sent[number].outcome == "pending" and self._watched is watched:
+            await (self.pass_time(10 * MS) if self.stepping is None else asyncio.sleep(_POLL_S))
+        return self._sent[number]
+
+    def _submit(self, watched: WatchedWorld, operation: KeyOperation) -> int:
+        self._sent.append(operation)
+        self._act(watched, to_request(len(self._sent) - 1, operation))
+        return len(self._sent) - 1
+
+    def _act(self, world: WatchedWorld, action: UserAction) -> str:
+        message = super()._act(world, action)
+        while self.operations and self._finished_after[len(self.operations) - 1] > len(world.done):
+            self.operations.pop()  # The step that finished this operation was undone.
+        self._collect_results(world)
+        return message
+
+    def play(self, duration_us: int) -> None:
+        super().play(duration_us)
+        if self._watched is not None:
+            self._collect_results(self._watched)
+
+    def _collect_results(self, world: WatchedWorld) -> None:
+        for result in world.requests.take_results():
+            request = replace(self._sent[result.number], replicas=(), values=(), detail="")
+            self._sent[result.number] = with_result(request, result)
+            self._finished_after[len(self.operations)] = len(world.done)
+            self.operations.append(self._sent[result.number])
 
     async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
         if self._watched is None:

@@ -50,6 +50,8 @@ def card_sections(state: LessonState) -> list[Section]:
     choice = state.choices.get(state.shown)
     if state.showing_result:
         return _result_sections(step, choice, state.outcomes[state.shown])
+    if step.is_challenge:
+        return _challenge_sections(state)
     sections = _block_sections(step.text)
     if step.choices:
         question = sections.pop() if sections else []
@@ -63,6 +65,24 @@ def card_sections(state: LessonState) -> list[Section]:
         ]
         sections.append(question + answers)
     return sections
+
+
+def _challenge_sections(state: LessonState) -> list[Section]:
+    """Return the goal, or the hint that replaces it, and the current state of each claim."""
+    step = state.step
+    blocks = [block for block in step.text if block not in step.hints]
+    marks = {"held": ("✓ ", "good"), "broken": ("✕ ", "bad")}
+    goals = [Paragraph([(g.text, "")], marks.get(g.state, ("○ ", "muted"))) for g in state.goals]
+    return [*_block_sections([step.hints[state.hint - 1]] if state.hint else blocks), goals]
+
+
+def _challenge_prompt(state: LessonState) -> tuple[str, str]:
+    count = len(state.step.hints)
+    if state.has_broken_rule:
+        return "enter", "You broke a rule. Start again on a new cluster."
+    if state.hint < count:
+        return "enter", f"Stuck? Show hint {state.hint + 1} of {count}."
+    return ("enter", "Show the goal again.") if count else ("", "Reach the goal in any way.")
 
 
 def next_key_prompt(
@@ -79,12 +99,9 @@ def next_key_prompt(
         case "choose":
             return f"1-{len(step.choices)}", "Choose your answer with a digit, or with ↑ and ↓."
         case "act":
-            control = control_for_action(step.action)
-            if control.command and typed_text.strip() == control.command:
-                return "enter", f"Run the command :{control.command}"
-            if not control.command and control.node and selected not in (None, control.node):
-                return "enter", f"Select {control.node} again. {selected} is selected now."
-            return control.key_label, step.instruction
+            if step.is_challenge:
+                return _challenge_prompt(state)
+            return _action_prompt(step, typed_text, selected)
         case "rebuild":
             return "enter", "Try again." if state.error else "Continue the lesson."
         case "reveal":
@@ -95,11 +112,22 @@ def next_key_prompt(
             return "enter", "Finish this lesson."
 
 
+def _action_prompt(step: LessonStep, typed_text: str, selected: NodeId | None) -> tuple[str, str]:
+    control = control_for_action(step.action)
+    if control.command and typed_text.strip() == control.command:
+        return "enter", f"Run the command :{control.command}"
+    if not control.command and control.node and selected not in (None, control.node):
+        return "enter", f"Select {control.node} again. {selected} is selected now."
+    return control.key_label, step.instruction
+
+
 def _result_sections(step: LessonStep, choice: int | None, outcome: StepOutcome) -> list[Section]:
     sections: list[Section] = []
     if not outcome.is_as_expected:
         text = "The cluster did not do what this lesson expected. This can happen on a busy computer. Any later experiment gets a new cluster. What happened:"
         sections.append([Paragraph([(text, "warn")], ("! ", "warn"))])
+    elif step.is_challenge:
+        sections.append([Paragraph([("Solved.", "good")])])
     elif choice is not None:
         sections.append(_answer_feedback(step, choice))
     if measurements := outcome_paragraphs(outcome):

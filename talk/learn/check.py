@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
-from talk.learn.session import LessonSession
+from talk.learn.session import TICK_US, LessonSession
 from talk.learn.state import LessonState
 from talk.stage.claims import format_claim
 from tui.view.key_operation import describe_operation
@@ -33,8 +33,7 @@ async def run_lesson(
                 on_tick(session)
             if state.phase == "failed":
                 return state
-            until = backend.now + reading_us
-            while backend.now <= until:
+            for _ in range(reading_us // TICK_US + 1):  # In step mode, the clock stands still.
                 await session.pass_time()
                 on_tick(session)
             if state.next_action == "finish":

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from cluster.values.faults import ORDERS, FaultOrder
+from cluster.values.steps import ANY, StepCommand, parse_step
 from talk.deck.model import Act
 from tui.view.key_operation import KeyOperation
 
@@ -40,6 +42,12 @@ def control_for_action(action: Act | None) -> UserControl:
         case (("partition" | "cut" | "heal" | "quorum") as verb, args):
             command = " ".join(("split" if verb == "partition" else verb, *args))
             return UserControl(f":{command}", command)
+        case "step", _:
+            return UserControl("d")
+        case (("drop" | "hold") as verb, args):
+            command = " ".join((verb, *args))
+            shortcut = "x" if verb == "drop" else "h"
+            return UserControl(shortcut if len(args) == 3 else f":{command}", command)
         case _:
             return UserControl("enter")
 
@@ -57,6 +65,15 @@ def is_same_fault(
         nodes = expected  # Either side describes the same split.
     resumes = action.verb == "resume" and fault == "pause"
     return (resumes or ORDERS.get(action.verb) == fault) and set(nodes) == expected
+
+
+def is_same_step(action: Act, command: StepCommand) -> bool:
+    """Return whether the user's step command matches `action`, the first action of a cue."""
+    if action.verb != command.verb:
+        return False
+    expected = parse_step(action.command_text)
+    fields = attrgetter("sender", "receiver", "kind")
+    return all(a in (ANY, b) for a, b in zip(fields(expected), fields(command), strict=True))
 
 
 def is_same_operation(action: Act, operation: KeyOperation) -> bool:

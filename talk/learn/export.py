@@ -131,7 +131,9 @@ def _question_html(step: LessonStep, name: str) -> str:
     if not step.has_result:
         return question
     label, act = step.instruction or "Check your answer", step.action
-    if act is not None and act.verb == "write":  # The terminal's instruction is about typing.
+    if (
+        act is not None and act.verb == "write" and not step.is_challenge
+    ):  # The terminal's instruction is about typing.
         label = "Write {} = {} through {}.".format(*act.args)
     return f'{question}<button type="button" class="act">{escape(label)}</button>\n'
 

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.values.steps import STEP_SYNTAX
 from talk.deck.model import (
     Act,
     Block,
@@ -21,13 +22,14 @@ from talk.deck.model import (
     Run,
     Say,
     Show,
+    Sleep,
     Slide,
     Wait,
     diagrams_of,
 )
 from talk.deck.parser import read_deck, read_deck_text
 from talk.deck.titles import with_heading_as_title
-from talk.deck.vocabulary import BEAM, MASTER, Verb
+from talk.deck.vocabulary import BEAM, MASTER, STEP_VERBS, Verb
 from talk.stage.key_measures import LESSON_MEASURES
 from tui.commands import InvalidCommandError, parse_quorums
 
@@ -35,12 +37,16 @@ BUNDLED: Final = Path(__file__).resolve().parents[1] / "lessons"
 KEY_VERBS: Final = {
     "write": Verb("write", "KEY VALUE NODE", 3, 3, "write a key through a node"),
     "read": Verb("read", "KEY NODE", 2, 2, "read a key through a node"),
+    "increment": Verb("increment", "KEY NODE [ID]", 2, 3, "add 1 to a counter (simulator only)"),
     "quorum": Verb("quorum", "r=R [w=W]", 1, 2, "set the quorums of later reads and writes"),
 }
 VIEWS: Final = ("cluster", "nodes", "ring", "matrix", "sequence", "events", "overlay")
 """The kinds of `live` block that a lesson can show."""
 PANELS: Final = ("address", "modulo", "scores", "ranking", "moves", "versions", "steps")
 """The values of a view's `panel` option, which replaces its usual panel."""
+SOLUTION: Final = "solution"
+"""The name of the cue that makes a step a challenge. Only a check or an export plays it."""
+_SIMULATOR_VERBS: Final = (*STEP_SYNTAX, "increment")
 _CHECKBOXES: Final = {"[ ] ": False, "[x] ": True, "[X] ": True}
 _SUFFIXES: Final = (".md", ".markdown")
 _REPLICA_MEASURES: Final = ("copies", "stores")
@@ -69,6 +75,16 @@ class LessonStep(Struct, frozen=True):
     @property
     def has_result(self) -> bool:
         return bool(self.cue or self.choices or self.explanation)
+
+    @property
+    def is_challenge(self) -> bool:
+        """Whether the reader must make the claims true in any way, instead of starting the cue."""
+        return self.cue is not None and self.cue.alias == SOLUTION
+
+    @property
+    def hints(self) -> tuple[Block, ...]:
+        """The block quotes of a challenge, which appear only on request."""
+        return tuple(block for block in self.text if self.is_challenge and block.kind == "quote")
 
     @property
     def action(self) -> Act | None:
@@ -123,13 +139,16 @@ class Lesson(Struct, frozen=True):
 
     @property
     def needs_simulator(self) -> bool:
-        """Whether the lesson controls single messages, which real nodes don't allow."""
-        return any(action.verb in ("step", "deliver", "drop", "hold") for action in self.actions)
+        """Whether the lesson or its reader may control single messages, which real nodes don't allow."""
+        has_challenge = any(step.is_challenge for step in self.steps)
+        return has_challenge or any(action.verb in _SIMULATOR_VERBS for action in self.actions)
 
     @property
     def keys(self) -> frozenset[str]:
         """The keys that the lesson reads or writes."""
-        return frozenset(act.args[0] for act in self.actions if act.verb in ("write", "read"))
+        return frozenset(
+            act.args[0] for act in self.actions if act.verb in KEY_VERBS.keys() - {"quorum"}
+        )
 
 
 def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
@@ -167,7 +186,11 @@ def _natural_sort_key(file: Path) -> tuple[list[int | str], str]:
 def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
     """Parse the text of a lesson. Raise `DeckError` if it is invalid."""
     deck = read_deck(
-        text, path, measures=LESSON_MEASURES, load=read_deck_text, extra_verbs=KEY_VERBS
+        text,
+        path,
+        measures=LESSON_MEASURES,
+        load=read_deck_text,
+        extra_verbs=KEY_VERBS | STEP_VERBS,
     )
     title_slide, *slides = map(with_heading_as_title, deck.slides)
     if not (title_slide.centred and title_slide.title and slides):
@@ -178,6 +201,7 @@ def read_lesson(text: str, path: str, number: int = 1) -> Lesson:
         raise DeckError(path, slides[0].line, message)
     for slide in slides:
         _check_slide(slide, is_first=slide is slides[0])
+    _check_step_mode(slides)
     steps = tuple(map(_build_step, slides))
     for slide, step in zip(slides, steps, strict=True):
         _check_key_operations(slide, step.key)
@@ -203,8 +227,20 @@ def _check_slide(slide: Slide, *, is_first: bool) -> None:
                 reject(step.line, "a lesson cannot use `hold`, `play` or `beam`")
     _check_views(slide)
     for claim in slide.claims:
-        if not slide.cues or not claim.alias or claim.pair:
+        is_rule = claim.when == "always" and any(cue.alias == SOLUTION for cue in slide.cues)
+        if not slide.cues or not (claim.alias or is_rule) or claim.pair:
             reject(claim.line, "a claim needs a cue in its step, and must name it or use `at end`")
+
+
+def _check_step_mode(slides: list[Slide]) -> None:
+    """Reject a wait between `step` and `run`, which would never end because time stands still."""
+    stepping = False
+    for slide in slides:
+        for step in (step for cue in slide.cues for step in cue.steps):
+            if isinstance(step, Act) and step.verb in ("step", "run"):
+                stepping = step.verb == "step"
+            elif stepping and isinstance(step, Wait | Sleep):
+                raise DeckError(slide.path, step.line, "time stands still here; add `run` first")
 
 
 def _check_views(slide: Slide) -> None:
@@ -229,7 +265,7 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
     """
     steps = [step for cue in slide.cues for step in cue.steps]
     for step in steps:
-        if isinstance(step, Act) and step.verb in KEY_VERBS and step.args[-1] == MASTER:
+        if isinstance(step, Act) and step.verb in KEY_VERBS and MASTER in _node_argument(step):
             raise DeckError(slide.path, step.line, f"{step.verb} needs a node name, such as n1")
         if isinstance(step, Act) and step.verb == "quorum":
             try:
@@ -244,6 +280,10 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
         if (key := predicate.args[-1]) != followed_key:
             message = f"`{predicate.measure}` needs a view with key={key} in this step"
             raise DeckError(slide.path, condition.line, message)
+
+
+def _node_argument(action: Act) -> tuple[str, ...]:
+    return action.args[1:2] if action.verb == "increment" else action.args[-1:]
 
 
 def _build_step(slide: Slide) -> LessonStep:

@@ -12,6 +12,7 @@ from cluster.config import ProfileName
 from cluster.lab.lab_facts import LabError
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act, ClusterSpec
 from talk.learn.app import TutorialApp
 from talk.learn.backends import NO_CLUSTER, LessonBackend, PacedLessonBackend, perform_key_action
@@ -23,6 +24,7 @@ from tui.app import ignore_ctrl_z, leave_on_signal
 from tui.dashboard.app import SWITCH
 from tui.dashboard.key_inspector import read_replica
 from tui.draw.themes import AppearanceOptions
+from tui.keys import PROGRAM
 from tui.sources.http_keys import HttpKeyStore
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, Quorums
@@ -31,6 +33,7 @@ from tui.view.model import ClusterView, NodeView
 
 class LiveLessonBackend(LiveBackend):
     profile: ProfileName = "lesson"
+    stepping: StepState | None = None
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
@@ -59,6 +62,9 @@ class LiveLessonBackend(LiveBackend):
             result = await HttpKeyStore().perform(operation, view)
         self.operations.append(result)
         return result
+
+    async def step(self, command: StepCommand) -> str:  # noqa: ARG002
+        raise LabError(f"real nodes have no step mode; run {PROGRAM} learn --sim")
 
     async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
         if self._demo is None:

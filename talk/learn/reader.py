@@ -15,8 +15,9 @@ from msgspec.structs import replace
 from cluster.lab.lab_facts import LabError
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
+from cluster.values.steps import StepCommand, StepState
 from talk.deck.model import Act
-from talk.learn.controls import is_same_fault, is_same_operation
+from talk.learn.controls import is_same_fault, is_same_operation, is_same_step
 from talk.learn.session import LessonSession
 from tui.view.key_inspection import KeyCopy
 from tui.view.key_operation import KeyOperation, describe_operation
@@ -29,7 +30,7 @@ _POLL_S: Final = 0.05
 
 
 class LessonUserActions:
-    """The dashboard's fault injector and key store during a lesson."""
+    """The dashboard's fault injector, key store and step source during a lesson."""
 
     def __init__(self, session: Callable[[], LessonSession | None]) -> None:
         self._session = session
@@ -43,6 +44,20 @@ class LessonUserActions:
         session.state.record_unplanned_change(f"You changed the cluster: {message.rstrip('.')}.")
         return "" if session.state.detour else message
 
+    @property
+    def stepping(self) -> StepState | None:
+        session = self._session()
+        return session.backend.stepping if session and session.state.phase != "preparing" else None
+
+    async def step(self, command: StepCommand) -> str:
+        session = self._ready_session()
+        if self._start_cue(session, lambda act: is_same_step(act, command)):
+            return ""
+        message = await session.backend.step(command)
+        session.state.record_unplanned_change(message)
+        session.tick()  # The dashboard needs the facts of a step before it shows the next one.
+        return message
+
     async def perform(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:  # noqa: ARG002
         try:
             session = self._ready_session()
@@ -54,11 +69,14 @@ class LessonUserActions:
             while state.phase == "running" and not session.operations:  # noqa: ASYNC110
                 await asyncio.sleep(_POLL_S)
             return next(iter(session.operations), operation)
-        act = state.step.action if state.is_awaiting_user and not state.detour else None
+        act = state.step.action if state.next_action in ("act", "choose") else None
+        act = None if state.step.is_challenge else act
         if act and (act.verb, act.args[:1], operation.kind) == ("write", (operation.key,), "put"):
             return replace(
                 operation, outcome="failed", detail=f"this step needs the value {act.args[1]}"
             )
+        if session.backend.stepping is not None:  # The request's messages join the waiting ones.
+            state.record_unplanned_change(describe_operation(operation))
         result = await session.backend.send(operation)
         if operation.kind == "put" and operation.key in state.lesson.keys:
             state.record_unplanned_change(describe_operation(result))
@@ -86,7 +104,7 @@ class LessonUserActions:
         """
         state = session.state
         act = state.step.action
-        if act is None or state.detour or not matches(act):
+        if act is None or state.detour or state.step.is_challenge or not matches(act):
             return False
         if state.next_action == "choose":
             raise _RejectedError(CHOOSE_FIRST)

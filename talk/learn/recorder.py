@@ -26,6 +26,7 @@ from tui.draw.themes import Theme
 from tui.scene import Scene
 from tui.screens.chrome.verdict_bar import paint_verdict
 from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
+from tui.view.stepping import StepView
 
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND
@@ -85,6 +86,7 @@ async def record_lesson(
     film, _ = await player.results()
     clips: dict[tuple[int, bool], list[ClipFrame]] = {}
     selection, due = EMPTY_SELECTION, 0
+    position: object = None
 
     def frames_of(view: Diagram, scene: Scene, session: LessonSession) -> list[ClipFrame]:
         positions = range(0, OVERLAY_LOOP_US, FRAME_US) if view.kind == "overlay" else (0,)
@@ -94,19 +96,28 @@ async def record_lesson(
         ]
 
     def record(session: LessonSession) -> None:
-        nonlocal selection, due
+        nonlocal selection, due, position
         state, cluster, now = session.state, session.performance.view, backend.now
         view = displayed_diagram(state)
-        if view is None or state.phase == "preparing" or now < due:
+        steps = backend.stepping  # In step mode, a frame is due after each change instead.
+        before, position = position, steps and (steps, state.shown, state.phase)
+        if view is None or state.phase == "preparing" or (now < due and position == before):
             return
         due, key = now + FRAME_US, view.options.get("key", "")
-        if key and view.kind == "cluster" and key not in session.copies:
+        if key and view.kind == "cluster" and steps is None and key not in session.copies:
             return
         selection = update_saved_traces(selection, cluster, now, key, None)
         acted = state.step.cue is not None and (state.showing_result or state.phase == "running")
         clip = clips.setdefault((state.shown, acted), [])
         if view.kind != "overlay" or not clip:
-            scene = Scene(cluster, now, exported=True, followed_key=key, story_selection=selection)
+            scene = Scene(
+                cluster,
+                now,
+                exported=True,
+                followed_key=key,
+                story_selection=selection,
+                stepping=steps and StepView(steps),
+            )
             clip += frames_of(view, scene, session)
 
     state = await run_lesson(lesson, backend, reading_us=READING_US, on_tick=record)

@@ -44,6 +44,8 @@ from tui.screens.panels.wrapping import fit_sentence
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.screens.ring.key_lookup import paint_lookup_panel
 from tui.screens.sheets.sheet import centered_box
+from tui.screens.stepping.screen import paint_banner, paint_compact
+from tui.screens.stepping.sequence import paint_sequence
 from tui.view.key_inspection import KeyCopy
 
 OVERLAY_LOOP_US: Final = BROADCAST_PLAYBACK_US + 2 * PAUSE_US
@@ -119,6 +121,8 @@ def paint_lesson(
         top, card = body.split_bottom(min(rows, body.height - 3))
         paint_step_diagram(frame, quiet, top, picture)
     paint_chrome(frame, scene, "home")
+    if scene.stepping is not None:
+        paint_banner(frame, scene.stepping)
     typed = scene.typing.text if scene.typing is not None else ""
     return frame, paint_card(frame, card, state, page, activity, typed, scene.selected)
 
@@ -142,6 +146,12 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
         return
     if (panel_name := picture.view.options.get("panel", "")) in WIDE_PANELS:
         paint_hashing_panel(frame, scene, box, panel_name, picture.view.options)
+        return
+    if panel_name == "steps" and scene.stepping is not None:
+        if box.width >= _LARGE.width:
+            sequence, box = box.split_left(box.width - _SIDE_BY_SIDE_WIDTH)
+            paint_sequence(frame, scene, scene.stepping, sequence)
+        paint_compact(frame, scene, box)
         return
     if box.width >= _SIDE_BY_SIDE_WIDTH:
         ring, panel = box.split_left(min(box.width * 19 // 40, 2 * box.height + 14))

@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final
 
+from msgspec.structs import replace
+
 from cluster.config import MS, SECOND
 from cluster.experiments.pairs.model import PairRecord
 from cluster.facts import Fact
@@ -14,7 +16,7 @@ from talk.deck.model import Act, Wait
 from talk.learn.backends import LessonBackend
 from talk.learn.lesson import Lesson
 from talk.learn.state import LessonState, StepOutcome
-from talk.stage.claims import describe_predicate
+from talk.stage.claims import ClaimResult, describe_predicate, is_met
 from talk.stage.evidence import KeyEvidence
 from talk.stage.performance import Performance, SlideOutcome
 from tui.status.details.stale_reads import annotate_operation
@@ -27,8 +29,17 @@ POLL_US: Final = 400 * MS
 """Interval between two queries for the replicas of the step's key, in microseconds."""
 UNKNOWN_US: Final = 5 * SECOND
 """Microseconds after the end of a cue within which a claim must become measurable."""
+STILL_TICKS: Final = 3
+"""Ticks after the end of a cue in step mode until its claims are decided."""
 SETTLE_US: Final = 10 * SECOND
 """Maximum time in microseconds to wait for the initial transfers of a new cluster."""
+
+
+def _current_state(result: ClaimResult) -> ClaimResult:
+    """Return a claim as held if it is undecided but true at this moment."""
+    predicate, measured = result.claim.predicate, result.measured
+    is_true = result.state == "pending" and predicate and measured and is_met(predicate, measured)
+    return replace(result, state="held") if is_true else result
 
 
 class FactForwarder:
@@ -71,6 +82,7 @@ class LessonSession:
         self.is_starting = True
         """Whether the cluster is starting, or is still transferring its initial partitions."""
         self._settle_by: int | None = None
+        self._still_ticks = 0
         self._first_operation = self._annotated = 0
         """Indexes into the backend's operations: where the step began, and the first new one."""
         self._enter_step(0)
@@ -102,6 +114,7 @@ class LessonSession:
             self._rebuild_cluster()
         elif state.next_action == "act":
             state.begin_action()
+            self._still_ticks = 0
             self._first_operation = len(self.backend.operations)
             self.performance.step_forward()
         elif state.go_to_next_page():
@@ -126,7 +139,7 @@ class LessonSession:
         performance, state = self.performance, self.state
         self._mark_stale_reads()
         if performance.slide_claims is not None:
-            keys = KeyEvidence(self.operations, self.copies)
+            keys = KeyEvidence(self.operations, self.copies, self.backend.stepping)
             performance.slide_claims.observe_keys(keys)
         performance.tick()
         if performance.director.preparing or (self.is_starting and not self._is_cluster_ready()):
@@ -139,6 +152,14 @@ class LessonSession:
             self._continue_rebuild()
         elif state.phase == "running" and (outcome := self._current_step_outcome()) is not None:
             state.end_action(outcome)
+        elif state.has_open_challenge:
+            self._judge_challenge()
+
+    def _judge_challenge(self) -> None:
+        """End the challenge as soon as all of its claims are true together."""
+        self.state.goals = goals = tuple(map(_current_state, self.performance.claim_results))
+        if all(goal.state == "held" for goal in goals):
+            self.state.end_action(StepOutcome(goals, self.operations[-1:]))
 
     def _mark_stale_reads(self) -> None:
         log = self.backend.operations
@@ -198,6 +219,8 @@ class LessonSession:
         if not run.has_ended:
             return None
         now = self.backend.now
+        if self.backend.stepping is not None:
+            return self._outcome_while_time_stands(run.message if run.state == "failed" else "")
         waiting = now < run.ended + UNKNOWN_US * self.backend.stretch
         for judgement in judgements:
             if judgement.state in ("pending", "unknown") and (waiting or now <= judgement.deadline):
@@ -206,6 +229,15 @@ class LessonSession:
         if error and isinstance(run.step, Wait):
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
         return StepOutcome(judgements, self.operations, error)
+
+    def _outcome_while_time_stands(self, error: str) -> StepOutcome | None:
+        """Decide the claims of a step that ends in step mode, once its replicas have been polled."""
+        performance = self.performance
+        self._still_ticks += 1
+        if self._still_ticks < STILL_TICKS or performance.slide_claims is None:
+            return None
+        performance.slide_claims.evaluate_end_claims(performance.view, self.backend.now)
+        return StepOutcome(performance.claim_results, self.operations, error)
 
     def _poll_key_replicas(self) -> None:
         index = self.performance.director.place if self.state.phase != "ready" else self.state.shown
@@ -216,7 +248,8 @@ class LessonSession:
         async def poll() -> None:
             self.copies = {key: await self.backend.copies(key)}
 
-        if key not in self.copies or abs(now - self._polled_at) >= POLL_US:
+        is_due = abs(now - self._polled_at) >= POLL_US or self.backend.stepping is not None
+        if key not in self.copies or is_due:
             self._polled_at, self._poll = now, asyncio.create_task(poll())
 
     async def pass_time(self) -> None:

@@ -44,6 +44,10 @@ class LessonState:
         self.choices: dict[int, int] = {}
         """The index of the reader's answer, by step."""
         self.outcomes: dict[int, StepOutcome] = {}
+        self.goals: tuple[ClaimResult, ...] = ()
+        """The current state of each claim of an open challenge."""
+        self.hint = 0
+        """The number of the challenge's hint that is shown, from 1, or 0 for none."""
         self.detour = ""
         """A description of the reader's latest unplanned change, or an empty string."""
         self.error = ""
@@ -93,6 +97,15 @@ class LessonState:
             self.choices[self.shown] = (before + direction) % len(self.step.choices)
 
     @property
+    def has_open_challenge(self) -> bool:
+        return self.is_awaiting_user and self.step.is_challenge and not self.detour
+
+    @property
+    def has_broken_rule(self) -> bool:
+        """Whether the open challenge can no longer be solved on this cluster."""
+        return self.has_open_challenge and any(goal.state == "broken" for goal in self.goals)
+
+    @property
     def has_open_question(self) -> bool:
         return self.is_awaiting_user and bool(self.step.choices) and not self.detour
 
@@ -126,14 +139,14 @@ class LessonState:
 
     def end_action(self, outcome: StepOutcome) -> None:
         self.outcomes[self.current] = outcome
-        self.phase, self.showing_result = "ready", True
+        self.phase, self.showing_result, self.goals, self.hint = "ready", True, (), 0
 
     def record_unplanned_change(self, description: str) -> None:
         """Record an unplanned change to the cluster.
 
-        The change is ignored if the lesson has no actions left.
+        The change is ignored if the lesson has no actions left, or during a challenge.
         """
-        if self.has_actions_left:
+        if self.has_actions_left and not self.has_open_challenge:
             self.detour = description
 
     def begin_rebuild(self) -> None:

@@ -17,6 +17,7 @@ from cluster.facts import (
     NameLost,
     NameWon,
     PartitionFilled,
+    ProcessObserved,
     PulseReported,
     RingChanged,
     RoomCounted,
@@ -135,6 +136,8 @@ class FactStatistics:
                 self.pulses_us[fact.node] += pulse.interval_us
             case WorkloadCounted() as load:
                 self._count_workload(load)
+            case ProcessObserved(state="paused" | "gone"):
+                self._increment("stops", fact)
             case StallNoticed():
                 self._increment("stalls", fact)
             case _:

@@ -10,6 +10,7 @@ from talk.stage.evidence import UNKNOWN, Evidence, MeasuredValue
 from talk.stage.measures import MEASURES, Args, Measure
 from tui.status.details.key_detail import compare_with_replicas
 from tui.status.state.coverage import common_ring
+from tui.status.state.placement import write_and_read_quorums
 from tui.view.key_operation import KeyOperation
 
 
@@ -41,6 +42,36 @@ def _count_reads_with_value(evidence: Evidence, args: Args) -> MeasuredValue:
 def _count_last_read_values(evidence: Evidence, _args: Args) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
+
+
+def _count_unknown_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
+    writes = _operations_of_kind(evidence, "put")
+    return MeasuredValue(sum(write.outcome == "unknown" for write in writes), len(writes), "writes")
+
+
+def _count_stale_reads(evidence: Evidence, args: Args) -> MeasuredValue:
+    reads = _operations_of_kind(evidence, "get")
+    causes = [read.missed.cause for read in reads if read.missed is not None]
+    return MeasuredValue(sum(args[0] in (ANY, cause) for cause in causes), len(reads), "reads")
+
+
+def _count_unacknowledged_reads(evidence: Evidence, _args: Args) -> MeasuredValue:
+    writes, reads = _operations_of_kind(evidence, "put"), _operations_of_kind(evidence, "get")
+    unacknowledged = {(write.key, write.value) for write in writes}
+    unacknowledged -= {(write.key, write.value) for write in writes if write.outcome == "ok"}
+    count = sum(any((read.key, v) in unacknowledged for v in read.values) for read in reads)
+    return MeasuredValue(count, len(reads), "reads")
+
+
+def _count_custom_quorums(evidence: Evidence, _args: Args) -> MeasuredValue:
+    default_w, default_r = write_and_read_quorums(evidence.view)
+    operations = evidence.since.keys.operations
+    custom = (op.r not in (0, default_r) or op.w not in (0, default_w) for op in operations)
+    return MeasuredValue(sum(custom), 1)
+
+
+def _count_stops(evidence: Evidence, _args: Args) -> MeasuredValue:
+    return MeasuredValue(evidence.since.counts["stops"], 1)
 
 
 def _count_replicas(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -86,6 +117,11 @@ KEY_MEASURES: Final = (
     Measure("reads", (), "", "reads of this step that succeeded", _count_reads),
     Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _count_reads_with_value),
     Measure("values", (), "", "values that the latest read returned", _count_last_read_values, noun="value(s)", preposition="in"),
+    Measure("unknown", (), "", "writes of this step whose outcome is unknown", _count_unknown_writes, noun="write(s)", preposition="in"),
+    Measure("stale", ("CAUSE",), "", "reads of this step that missed an acknowledged write", _count_stale_reads),
+    Measure("unacknowledged", (), "", "reads of this step that returned an unacknowledged write", _count_unacknowledged_reads),
+    Measure("custom-quorums", (), "", "requests of this step that changed R or W", _count_custom_quorums, noun="request(s)", preposition="in"),
+    Measure("stops", (), "", "times that a node was killed or paused", _count_stops, noun="stop(s)", preposition="in"),
     Measure("copies", ("KEY",), "", "nodes that store the newest version of the key", _count_replicas, noun="node(s)", preposition="in"),
     Measure("stores", ("NODE", "KEY"), "", "values of the key that the node stores", _node_stores_key, noun="value(s)", preposition="in"),
     Measure("moved", (), "%", "share of partition replicas that moved to another node", _percent_replicas_moved),

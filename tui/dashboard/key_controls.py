@@ -82,7 +82,7 @@ class KeyControls:
             notice += " Press d to step through its messages."
         elif self._feed.simulation is not None and self._feed.simulation.state().paused:
             notice += " The simulation is paused; press space to resume it."
-        if not self.operations.stepping or self._state.selection.screen != "flow":
+        if not self.operations.stepping or not self._state.shows_steps:
             self._state.show_notice(notice)
 
     def mark_operation(self, operation: KeyOperation) -> None:

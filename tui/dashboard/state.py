@@ -11,6 +11,7 @@ from tui.dashboard.selection import Selection
 from tui.draw.themes import (
     Appearance,
 )
+from tui.names import ScreenName
 
 NOTICE_US: Final = 5_000_000
 
@@ -26,10 +27,17 @@ class DashboardState:
     """Whether the next tick must paint a frame."""
     closing: bool = False
     """Whether the dashboard is shutting down. Its last notice then stays on the screen."""
+    step_screen: ScreenName = "flow"
+    """The tab that step mode opens. Its keys work there and on the Messages tab."""
     _notice_until: int = 0
 
     def request_repaint(self) -> None:
         self.dirty = True
+
+    @property
+    def shows_steps(self) -> bool:
+        """Whether the open tab shows the waiting messages during step mode."""
+        return self.selection.screen in ("flow", self.step_screen)
 
     def show_notice(self, notice: str) -> None:
         """Show a notice for a few seconds."""

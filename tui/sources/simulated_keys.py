@@ -20,7 +20,14 @@ def to_request(number: int, operation: KeyOperation) -> ManualRequest:
     """Return the request that performs a key operation in a simulation."""
     key, value = operation.key.encode(), operation.value.encode()
     return ManualRequest(
-        number, operation.kind, operation.node, key, value, r=operation.r, w=operation.w
+        number,
+        operation.kind,
+        operation.node,
+        key,
+        value,
+        operation.r,
+        operation.w,
+        operation.increments,
     )
 
 

@@ -87,6 +87,8 @@ class KeyOperation(Struct, frozen=True):
     """The read quorum, or 0 for the cluster's default."""
     w: int = 0
     """The write quorum, or 0 for the cluster's default."""
+    increments: bool = False
+    """Whether a put adds 1 to a simulated counter. `value` is then an optional request identifier."""
 
 
 class KeyStore(Protocol):
@@ -128,6 +130,8 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
             return f"Outcome unknown: the write of {key} {via} might still be applied ({operation.detail})"
         case "absent":
             return f"{key} was not found. Read {via} from {replicas}."
+        case "ok" if operation.increments:
+            return f"The increment of {key} {via} was acknowledged."
         case "ok" if writing:
             value = truncate_label(operation.value, limit)
             text = f'Wrote {key} = "{value}" {via}, acknowledged by {replicas}.'

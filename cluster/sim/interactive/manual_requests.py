@@ -14,13 +14,22 @@ from msgspec import Struct
 from cluster.config import SECOND
 from cluster.effects import Response
 from cluster.facts import Fact, FactId, MessageReceived, MessageSent, OperationStarted
-from cluster.messages import GetRequest, PutRequest, ReadResponse, Refusal, WriteResponse
+from cluster.messages import (
+    GetRequest,
+    PutRequest,
+    ReadResponse,
+    Refusal,
+    UpdateRequest,
+    WriteResponse,
+)
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
 from cluster.sim.stepping.focus import Call
 from cluster.sim.stepping.stepper import Stepper
 from cluster.store.ring import partition_of
+from cluster.values.crdt import CounterAdd
 from cluster.values.members import NodeId
+from cluster.values.receipts import derive_write_id
 from cluster.values.versions import Versions
 
 TIMEOUT_US: Final = 12 * SECOND
@@ -42,10 +51,14 @@ class ManualRequest(Struct, frozen=True, tag="request"):
     """The quorum of a get, or 0 for the cluster's default, which the read before a put always uses."""
     w: int = 0
     """The write quorum, or 0 for the cluster's default."""
+    increments: bool = False
+    """Whether a put adds 1 to a counter. Its `value` is then an optional request identifier."""
 
     @property
     def label(self) -> str:
         """The request in words, such as "put cat = new"."""
+        if self.increments:
+            return f"increment {format_key(self.key)}"
         value = f" = {format_key(self.value)}" if self.kind == "put" else ""
         return f"{self.kind} {format_key(self.key)}{value}"
 
@@ -116,6 +129,9 @@ class ManualRequests:
             put = PutRequest(
                 request.key, request.value, "text/plain", context, request.w, trace=True
             )
+            if request.increments:
+                write_id = derive_write_id(request.value) if request.value else None
+                put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
             self._open[number] = world.takes(request.node)
             ask(request.node, put, lambda response: self._finish(number, response))
 

@@ -128,7 +128,9 @@ class Reader:
                 handled.clear()
                 app.screen.call_later(app.call_later, handled.set)
                 await handled.wait()
-        await self.until(lambda: not (app.faults.busy or app.keys.operations.busy))
+        await self.until(lambda: not app.steps.busy)
+        await self.until(lambda: not app.faults.busy)
+        await self.until(lambda: app.steps.view or not app.keys.operations.busy)
         await self.until(
             lambda: app.in_menu or "Step " in self.screen or app.state.selection.screen != "home"
         )
@@ -136,11 +138,11 @@ class Reader:
 
 
 @asynccontextmanager
-async def tutorial(progress: Path) -> AsyncGenerator[Reader]:
-    """Open the lesson menu of a tutorial that contains the short lesson."""
+async def tutorial(progress: Path, lesson: Lesson | None = None) -> AsyncGenerator[Reader]:
+    """Open the lesson menu of a tutorial that contains one lesson, by default the short one."""
     completed = CompletedLessons(progress)
     app = TutorialApp(
-        [short_lesson()], None, lambda: SlowBackend(1), completed, AppearanceOptions()
+        [lesson or short_lesson()], None, lambda: SlowBackend(1), completed, AppearanceOptions()
     )
     async with app.run_test(size=(80, 24)):
         reader = Reader(app)

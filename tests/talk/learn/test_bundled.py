@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+from functools import partial
+
 import pytest
 
-from cluster.config import SECOND
+from cluster.config import SECOND, RingConfig
+from cluster.store.ring import build_ring, partition_of, score_percent
 from cluster.values.members import NodeId
 from talk.deck.model import line_text
 from talk.learn.backends import SimulatedLessonBackend
@@ -21,7 +25,10 @@ from tui.view.key_operation import KeyOperation
 from tui.view.text_width import text_width
 
 LESSONS = open_lessons()
-EACH_LESSON = pytest.mark.parametrize("lesson", LESSONS, ids=lambda lesson: lesson.name)
+
+
+def each_of(lessons: Iterable[Lesson]) -> pytest.MarkDecorator:
+    return pytest.mark.parametrize("lesson", list(lessons), ids=lambda lesson: lesson.name)
 
 
 def assert_card_fits(state: LessonState, pages_max: int) -> None:
@@ -36,7 +43,7 @@ def assert_card_fits(state: LessonState, pages_max: int) -> None:
 
 
 @pytest.mark.slow
-@EACH_LESSON
+@each_of(LESSONS)
 async def test_lesson_passes_in_the_simulator_and_fits_80_columns(lesson: Lesson) -> None:
     state = await run_lesson(lesson, SimulatedLessonBackend(1))
     assert has_passed(state), "\n".join(report_lines(state))
@@ -50,7 +57,7 @@ async def test_lesson_passes_in_the_simulator_and_fits_80_columns(lesson: Lesson
             assert_card_fits(state, pages_max=2)
 
 
-@EACH_LESSON
+@each_of(lesson for lesson in LESSONS if not lesson.steps[0].is_challenge)
 def test_lesson_has_a_question_and_ends_with_elixir_and_a_concept_page(lesson: Lesson) -> None:
     assert 5 <= len(lesson.steps) <= 9
     assert not lesson.deck.warnings
@@ -60,6 +67,22 @@ def test_lesson_has_a_question_and_ends_with_elixir_and_a_concept_page(lesson: L
     (page,) = (manual_page_name(url) for block in recap for url in block.links)
     assert page.startswith("concepts/")
     assert page in page_files()
+
+
+def test_progress_that_earlier_releases_saved_still_names_the_same_lessons() -> None:
+    assert [lesson.progress_id for lesson in LESSONS[:8]] == [
+        "1-saved", "2-one-master", "3-two-masters", "4-slow-or-dead", "5-where-keys-live",
+        "6-a-replica-dies", "7-split-and-kill", "8-grow",
+    ]  # fmt: skip
+
+
+def test_figures_in_the_hashing_lesson_match_the_ring() -> None:
+    names = tuple(NodeId(f"n{number}") for number in range(1, 7))
+    five, six = (build_ring(names[:n], 64, 3, RingConfig().load_slack).owners for n in (5, 6))
+    assert [new[0] for old, new in zip(five, six, strict=True) if old[0] != new[0]] == ["n6"] * 12
+    ranked = (sorted(names[:5], key=partial(score_percent, p), reverse=True) for p in range(64))
+    assert sum({*top[:3]} != {*owners} for top, owners in zip(ranked, five, strict=True)) == 3
+    assert (partition_of(b"dog", 64), score_percent(61, names[5])) == (61, 63)
 
 
 async def test_lesson_begins_after_the_initial_transfers() -> None:
@@ -130,7 +153,7 @@ async def test_no_timer_overtakes_a_reader_who_leaves_a_fault_for_eleven_minutes
 
 @pytest.mark.real
 @pytest.mark.slow
-@EACH_LESSON
+@each_of(lesson for lesson in LESSONS if not lesson.needs_simulator)
 async def test_lesson_passes_on_real_nodes(lesson: Lesson) -> None:
     state = await run_lesson(lesson, LiveLessonBackend(1))
     assert has_passed(state), "\n".join(report_lines(state))

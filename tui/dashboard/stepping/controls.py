@@ -48,6 +48,11 @@ class StepControls:
         self._lock = asyncio.Lock()
         self._tasks: set[asyncio.Task[None]] = set()
 
+    @property
+    def busy(self) -> bool:
+        """Whether a key or a command is still being handled."""
+        return bool(self._tasks)
+
     def sync(self) -> None:
         """Follow the simulation's state. Call this method after the facts of a step have arrived."""
         old, new = self.view, self.source.stepping if self.source is not None else None
@@ -60,7 +65,7 @@ class StepControls:
             return
         if old is None:
             self._feed.playback.press("live", self._feed.live_time())
-            self._state.selection = open_screen(self._state.selection, "flow")
+            self._state.selection = open_screen(self._state.selection, self._state.step_screen)
         self.view = StepView(new, _first_choice(new), old is not None and old.shows_background)
         if old is not None and new.steps < old.state.steps and new.steps in self._views:
             self.on_undo(self._views[new.steps])
@@ -80,7 +85,7 @@ class StepControls:
             self.run(StepCommand("run"))
         elif action in ("step_on", "step_event", "live"):
             self._state.show_notice(STANDS_STILL)
-        elif selection.screen != "flow" or selection.help or selection.term:
+        elif not self._state.shows_steps or selection.help or selection.term:
             return action in ("drop", "hold")
         elif action in (*_MESSAGE_VERBS, *_MOVES, "return", "gossip"):
             self._enqueue(lambda: self._handle_key(action))
@@ -138,7 +143,7 @@ class StepControls:
                 if (command := choose()) is not None:
                     message = await source.step(command)
                     self.sync()
-                    on_screen = self.view is not None and self._state.selection.screen == "flow"
+                    on_screen = self.view is not None and self._state.shows_steps
                     if not on_screen or command.verb == "back":
                         self._state.show_notice(message)
             except LabError as error:

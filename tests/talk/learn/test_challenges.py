@@ -1,0 +1,119 @@
+"""Plays the challenges and the step mode lessons as a student would."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from cluster.values.faults import ORDERS
+from cluster.values.members import NodeId
+from cluster.values.steps import STEP_SYNTAX, parse_step
+from talk.deck.model import DeckError
+from talk.learn.backends import SimulatedLessonBackend
+from talk.learn.lesson import open_lessons
+from talk.learn.progress import CompletedLessons
+from talk.learn.reader import LessonUserActions
+from talk.learn.session import LessonSession
+from talk.learn.state import LessonState
+from tests.talk.learn.support import short_lesson, tutorial
+from tui.view.key_operation import KeyOperation
+
+LESSONS = open_lessons()
+ATTEMPTS = {
+    11: ("isolate n2; wait 10", "kill n2; wait 3"),
+    12: ("drop n1 client reply; put n1 a; get n2", "drop client n1 request; put n1 a; get n2"),
+    13: (
+        "partition n1 n2; wait 4; put n4 a; heal; wait 10",
+        "partition n1 n2; wait 4; put n1 a; heal; wait 10",
+    ),
+    14: (
+        "put n4 a; wait 1; partition n3 n5; put n4 b; get n3",
+        "put n4 a; wait 1; partition n3 n5; put n4 b 1; get n3",
+    ),
+    15: (
+        "isolate n3; isolate n5; put n3 a 1; put n4 b 1; put n5 c 1; heal; wait 15; get n4",
+        "put n3 a; put n4 b; put n5 c; get n4",
+    ),
+}
+"""A solution and a failed attempt for each challenge. A number after a value is the write quorum."""
+
+
+async def play(number: int, attempt: str) -> LessonState:
+    session = LessonSession(LESSONS[number - 1], SimulatedLessonBackend(1))
+    user, key = LessonUserActions(lambda: session), session.state.step.key
+    try:
+        while session.state.phase == "preparing":
+            await session.pass_time()
+        for line in f"{attempt}; wait 1".split("; "):
+            match line.split():
+                case "wait", seconds:
+                    for _ in range(10 * int(seconds)):
+                        await session.pass_time()
+                case "put", node, value, *w:
+                    put = KeyOperation("put", key, value, NodeId(node), w=sum(map(int, w)))
+                    await user.perform(put, session.performance.view)
+                case "get", node:
+                    get = KeyOperation("get", key, node=NodeId(node))
+                    await user.perform(get, session.performance.view)
+                case verb, *_ if verb in STEP_SYNTAX:
+                    await user.step(parse_step(line))
+                case words:
+                    await user.inject(ORDERS[words[0]], *map(NodeId, words[1:]))
+    finally:
+        await session.stop()
+    return session.state
+
+
+def test_every_challenge_has_attempts_and_hints() -> None:
+    assert [each.number for each in LESSONS if each.steps[0].hints] == list(ATTEMPTS)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", ATTEMPTS)
+async def test_solution_completes_the_challenge_and_a_near_miss_does_not(number: int) -> None:
+    solution, failure = ATTEMPTS[number]
+    assert (await play(number, solution)).is_complete
+    failed = await play(number, failure)
+    assert failed.has_open_challenge
+    assert failed.has_broken_rule == (number in (11, 14))
+
+
+def test_wait_in_step_mode_is_rejected() -> None:
+    with pytest.raises(DeckError, match="time stands still"):
+        short_lesson("kill n3\n", "step\nkill n3\n")
+
+
+@pytest.mark.slow
+async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress", LESSONS[11]) as reader:
+        await reader.press("enter")
+        assert "good news" not in reader.screen
+        await reader.press("enter")
+        assert "good news" in reader.screen
+        await reader.press("d", "w", *"cat", "enter", "a", "enter")
+        steps = reader.app.steps
+        while steps.view and getattr(steps.view.choice, "kind", "") != "reply":
+            await reader.press("enter")
+        await reader.press("enter", "backspace", "x", "space", ":", *"get cat", "enter")
+        await reader.until(lambda: "Solved." in reader.screen)
+    assert CompletedLessons(tmp_path / "progress").names == {LESSONS[11].progress_id}
+
+
+@pytest.mark.slow
+async def test_reader_produces_a_stale_read_and_recovers_from_a_wrong_drop(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress", LESSONS[8]) as reader:
+        await reader.press("enter")
+        for keys in (("enter", "enter"), (":", *"quorum w=1 r=1", "enter"), ("d",)):
+            await reader.press(*keys)
+            await reader.until(lambda: reader.state.showing_result)
+            await reader.press("enter")
+        await reader.press("1", "x")
+        assert reader.state.next_action == "rebuild"
+        await reader.press("enter")
+        await reader.press("h")
+        await reader.press("enter")
+        await reader.press("2", ":", *"get cat", "enter")
+        await reader.until(lambda: reader.state.showing_result)
+        assert reader.state.outcomes[4].is_as_expected
+        assert "Stale read" in reader.screen
