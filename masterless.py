@@ -274,6 +274,7 @@ Run, inspect and simulate masterless clusters.
 examples:
   %(prog)s demo                    Run a five-node demo in the dashboard
   %(prog)s learn                   Take the hands-on tutorial
+  %(prog)s sim                     Simulate a cluster (d steps through messages)
   %(prog)s up 3                    Start a local three-node cluster
   %(prog)s inspect 127.0.0.1:7500  Open the dashboard for a running cluster
 

@@ -155,7 +155,10 @@ class TutorialApp(MasterlessApp):
         if lesson.needs_simulator and not backend.simulated:
             backend = PacedLessonBackend(1)
         self.session = LessonSession(lesson, backend)
-        title = "simulated" if self.session.backend.simulated else "lesson"
+        views = (step.view for step in lesson.steps if step.view is not None)
+        shows_steps = any(view.options.get("panel") == "steps" for view in views)
+        self.state.step_screen = "home" if shows_steps else "flow"
+        title = "sim" if self.session.backend.simulated else "lesson"
         self.options = replace(self.options, title=title)
         self.session.performance.listeners.append(
             FactForwarder(self.feed.facts.extend, self.reset_history)
@@ -202,7 +205,6 @@ class TutorialApp(MasterlessApp):
             self.state.selection, selected=NodeId(node) if node else None
         )
         view = displayed_diagram(state)
-        self.state.step_screen = "home" if view and view.options.get("panel") == "steps" else "flow"
         if (
             view is not None
             and view.options.get("key", self.keys.followed_key) != self.keys.followed_key

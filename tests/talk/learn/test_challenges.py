@@ -95,7 +95,7 @@ async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Pa
         steps = reader.app.steps
         while steps.view and getattr(steps.view.choice, "kind", "") != "reply":
             await reader.press("enter")
-        await reader.press("enter", "backspace", "x", "space", ":", *"get cat", "enter")
+        await reader.press("enter", "backspace", "x", "space", "colon", *"get cat", "enter")
         await reader.until(lambda: "Solved." in reader.screen)
     assert CompletedLessons(tmp_path / "progress").names == {LESSONS[11].progress_id}
 
@@ -104,7 +104,7 @@ async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Pa
 async def test_reader_produces_a_stale_read_and_recovers_from_a_wrong_drop(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress", LESSONS[8]) as reader:
         await reader.press("enter")
-        for keys in (("enter", "enter"), (":", *"quorum w=1 r=1", "enter"), ("d",)):
+        for keys in (("enter", "enter"), ("colon", *"quorum w=1 r=1", "enter"), ("d",)):
             await reader.press(*keys)
             await reader.until(lambda: reader.state.showing_result)
             await reader.press("enter")
@@ -113,7 +113,7 @@ async def test_reader_produces_a_stale_read_and_recovers_from_a_wrong_drop(tmp_p
         await reader.press("enter")
         await reader.press("h")
         await reader.press("enter")
-        await reader.press("2", ":", *"get cat", "enter")
+        await reader.press("2", "colon", *"get cat", "enter")
         await reader.until(lambda: reader.state.showing_result)
         assert reader.state.outcomes[4].is_as_expected
         assert "Stale read" in reader.screen

@@ -10,7 +10,7 @@ from typing import Final
 from tui.commands import offered_commands
 from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
-from tui.keys import KEYS, Key, controls_simulation, format_keys, help_text
+from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
@@ -142,6 +142,9 @@ def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText
     symbols = _state_legend_lines(SETS[scene.glyphs], width, suspects=has_suspect_state(scene.view))
     lines = [*paragraph(about[screen], width), *symbols]
     lines += paragraph("To look up a term such as quorum, type :explain quorum.", width, "muted")
+    if scene.can_inject_faults and not scene.foreign:
+        advice = "press d" if scene.can_step else f"run {PROGRAM} sim and press d"
+        lines += paragraph(f"To control each message in step mode, {advice}.", width, "muted")
     for title, rows in sections.items():
         if rows:
             lines += [[], [(title, "title")], *rows]

@@ -64,7 +64,8 @@ def paint_choices(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None
         frame, box, "In flight", status=[status], status_role="accent", legend=legend
     )
     if not steps.choices:
-        rows[:0] = [_Row(line, "muted") for line in wrap(HOW_TO_START, max(10, area.width))]
+        text = HOW_TO_START if scene.takes_keys else "No message is waiting."
+        rows[:0] = [_Row(line, "muted") for line in wrap(text, max(10, area.width))]
     for y, row in enumerate(rows[first : first + area.height], area.y):
         selected = row.choice == steps.selected
         bg = "selected.bg" if selected else ""
