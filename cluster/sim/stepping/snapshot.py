@@ -4,12 +4,14 @@ A simulation is full of closures and bound methods, which `copy.deepcopy` would 
 original objects. A snapshot instead keeps a shallow copy of every mutable object that is reachable
 from a root. Restoring writes the copies back, so every reference stays valid.
 
-Frozen structs are treated as values and aren't entered. Module-level state isn't saved.
+Frozen structs are treated as values and aren't entered. Module-level state isn't saved, and neither
+is that of a built-in type that `Snapshot._save` doesn't list, such as a generator.
 """
 
 from __future__ import annotations
 
 import gc
+from array import array
 from collections import deque
 from collections.abc import Callable, Iterable
 from enum import Enum
@@ -48,7 +50,10 @@ class Snapshot:
         if isinstance(item, dict):
             keep(partial(_refill_dict, item, dict(item)))
             return item.values()
-        if isinstance(item, list | deque | set | bytearray):
+        if isinstance(item, array | bytearray):
+            keep(partial(item.__setitem__, slice(None), item[:]))
+            return ()
+        if isinstance(item, list | deque | set):
             keep(partial(_refill, item, list(item)))
             return item
         if isinstance(item, Random):

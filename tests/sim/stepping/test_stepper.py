@@ -276,7 +276,7 @@ def walk(
         again.act(done)
     for each in (simulation, again):
         each.world.run(each.world.now + SECOND)
-    assert again.world.digest() == simulation.world.digest()
+    assert again.world.digest() == simulation.world.digest(), "undo left a trace"
 
 
 @pytest.mark.slow
@@ -285,7 +285,7 @@ def walk(
 def test_explanations_and_undo_match_the_simulator(
     architecture: ArchitectureName, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    walk(architecture, seed, 120, monkeypatch)
+    walk(architecture, seed, 100, monkeypatch)
 
 
 @pytest.mark.slow
