@@ -141,7 +141,7 @@ def add_serve_options(parser: argparse.ArgumentParser) -> None:
 
 async def serve_audience_page(app: StageApp, args: argparse.Namespace) -> AudiencePage | None:
     from talk.presenter.audience_page import AudiencePage
-    from tui.web.dashboard_page import ServeError
+    from tui.web.options import ServeError
 
     if args.serve is None:
         return None

@@ -190,9 +190,11 @@ def _preload_node_modules() -> None:
 
     import cluster.api.server
     import cluster.node
+    import cluster.option_parser
     import cluster.runtime.driver
     import cluster.runtime.network.names
-    import cluster.runtime.node_log  # noqa: F401
+    import cluster.runtime.node_log
+    import cluster.runtime.option_checks  # noqa: F401
 
     try:
         import uvloop  # noqa: F401

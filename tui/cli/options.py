@@ -264,7 +264,7 @@ def create_browser_page(
 @contextmanager
 def serve_errors_as_command_errors() -> Generator[None]:
     """Convert a failure of the web server into a `CommandError`."""
-    from tui.web.dashboard_page import ServeError
+    from tui.web.options import ServeError
 
     try:
         yield

@@ -20,6 +20,10 @@ ROUTED_NOTICE: Final = "Only the terminal can read keys through --via or --map."
 RECORDING_NOTICE: Final = "This is a recording, so it is read-only."
 
 
+class ServeError(Exception):
+    """The web server could not be started. The message gives the reason."""
+
+
 class SiteOptions(Struct, frozen=True):
     port: int
     host: str = "127.0.0.1"

@@ -178,6 +178,8 @@ def _update_merge(update: IncidentUpdate, live: list[NodeId], held: dict[NodeId,
     payload = fact.payload
     if isinstance(payload, HintsDelivered) and update.incident.separates(fact.node, payload.target):
         update.set_stage_count("returned", update["returned"].count + payload.delivered)
+        if update["hints"].began:  # The sides store hints until they notice the heal.
+            update.set_stage_count("hints", max(update["hints"].count, update["returned"].count))
     if held:
         waiting = f"hints: {sum(held.values()):,} on {name_list(held)}"
         update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=held)

@@ -11,7 +11,7 @@ from aiohttp import ClientSession, TCPConnector, WSServerHandshakeError
 from talk.presenter.audience_page import AudiencePage
 from talk.presenter.audience_server import VIEWS_MAX
 from tests.talk.presenter.served_audience import WITHIN_S, Easel, local, looking, shown
-from tui.web.dashboard_page import ServeError
+from tui.web.options import ServeError
 
 
 async def watched(page_server: AudiencePage, *, by_anybody: bool) -> None:

@@ -13,8 +13,8 @@ import pytest
 from aiohttp import ClientConnectionError, ClientSession, WSServerHandshakeError
 
 from tests.tui.web.served_dashboard import Pages, served, viewer
-from tui.web.dashboard_page import DashboardPage, ServeError, WebServerProcess
-from tui.web.options import TOKEN_REQUIRED_NOTICE, SiteOptions
+from tui.web.dashboard_page import DashboardPage, WebServerProcess
+from tui.web.options import TOKEN_REQUIRED_NOTICE, ServeError, SiteOptions
 from tui.web.server import VIEWERS_MAX
 
 RECORDING = Path(__file__).parents[1] / "recording" / "killed-n3.rec"

@@ -13,17 +13,19 @@ from msgspec.structs import replace
 
 from tui.draw.axis import linear_axis, logarithmic_axis
 from tui.scene import Scene
-from tui.screens.metrics.plot_pane import PlotLine, PlotPane
+from tui.screens.metrics.plot_pane import Caption, PlotLine, PlotPane
 from tui.status.details import metrics
 from tui.status.details.metrics import SPAN_US, Curve, PlotName, RequestKind
 from tui.status.text.external_systems import unavailable_reason
-from tui.view.format import latency, short_number, size
+from tui.view.format import duration, latency, short_number, size
 
 NO_REQUESTS: Final = "No client requests to show yet."
 _EARLY_SLOTS: Final = ((15_000_000, 200), (30_000_000, 100))
 """Slots per minute while the samples cover less than the given number of microseconds."""
 _SLOTS_MAX: Final = 200
 """Slots per minute. Nodes report four times per second, so finer slots would be empty."""
+_CAPTIONS_MAX: Final = 12
+"""Number of membership changes that are named in the chart, starting with the slowest."""
 
 
 class _TimeRange(NamedTuple):
@@ -112,7 +114,9 @@ def _combined_latency_chart(scene: Scene, columns: int, plot_index: int) -> Plot
     reads = metrics.latency_curves(scene.view, scene.now, window.slots, "get", plot_index)[:1]
     curves = [*writes, *(Curve("reads", curve.values, "owner2") for curve in reads)]
     return replace(
-        _latency_chart(scene, "Latency", curves, window), subtitle="writes, and p99 of reads"
+        _latency_chart(scene, "Latency", curves, window),
+        subtitle="writes, and p99 of reads",
+        has_lanes=True,
     )
 
 
@@ -177,6 +181,7 @@ def _traffic_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
         _linear_chart("Traffic", f"{unit}/s between nodes", curves, label, window),
         brief=f"{total}: {largest}" if curves else "",
         shortest=total,
+        has_lanes=True,
         empty=unavailable_reason(view, "messages") or "No node has reported its traffic yet.",
     )
 
@@ -206,6 +211,10 @@ def _convergence_chart(scene: Scene, columns: int, _plot_index: int) -> PlotPane
         span_us=span,
         empty="No membership change in the last 15 minutes.",
         kind="stem",
+        captions=tuple(
+            Caption(c.began, c.took_us / 1e6, f"{c.text}, {duration(c.took_us)}")
+            for c in sorted(changes, key=lambda change: -change.took_us)[:_CAPTIONS_MAX]
+        ),
     )
 
 

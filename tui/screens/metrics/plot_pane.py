@@ -27,6 +27,7 @@ from msgspec import Struct
 from tui.draw.axis import ValueAxis
 from tui.draw.frame import DotRaster, Frame
 from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS, Glyphs, GlyphSet
 from tui.scene import Scene, clock
 from tui.screens.panels.wrapping import wrap
@@ -239,6 +240,7 @@ LEFT: Final = 7
 RIGHT: Final = 15
 RIGHT_SMALL: Final = 8
 LEAST: Final = (24, 4)
+_LANES_NOTE: Final = "peak on the left, latest on the right"
 
 
 class PlotLine(Struct, frozen=True):
@@ -249,6 +251,14 @@ class PlotLine(Struct, frozen=True):
     role: str
     figure: str = ""
     """The formatted last value, or an empty string if there is none."""
+
+
+class Caption(NamedTuple):
+    """A text beside the point of a chart with this time and value."""
+
+    at: int
+    value: float
+    text: str
 
 
 class PlotPane(Struct, frozen=True):
@@ -273,6 +283,12 @@ class PlotPane(Struct, frozen=True):
     """Text for the bottom border."""
     minimal: str = ""
     """A shorter form of `shortest` for the list of charts. Empty if there is none."""
+    has_lanes: bool = False
+    """Whether each curve gets its own rows, if the chart is high enough. Unless the axis is
+    logarithmic, each curve then has its own scale too.
+    """
+    captions: tuple[Caption, ...] = ()
+    """The captions, most important first. Those that have no room are left out."""
 
     @property
     def has_values(self) -> bool:
@@ -291,13 +307,14 @@ def _curve_rows(box: Box) -> int:
 
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
+    note = pane.note or (_LANES_NOTE if _fits_lanes(pane, _curve_rows(box)) else "")
     inner = paint_panel(
         frame,
         box,
         pane.title,
         subtitle=pane.subtitle,
         status=(pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest),
-        legend=[[(pane.note, "muted")]] if pane.note else (),
+        legend=[[(note, "muted")]] if note else (),
     )
     if inner.width < LEAST[0] or inner.height < LEAST[1]:
         return
@@ -308,14 +325,63 @@ def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     across, rows = plot_area_width(box.width), _curve_rows(box)
     x, y = inner.x + LEFT, inner.y
     _paint_axes(frame, scene, pane, (x, y), (across, rows))
+    if _fits_lanes(pane, rows):
+        _paint_lanes(frame, scene, pane, Box(x, y, across, rows), inner.right + 1)
+        return
     for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
         frame.text(x + column, y + row, text, pane.lines[curve].role)
     _paint_end_labels(frame, scene, pane, (x + across + 1, y), rows, inner.right + 1)
+    _paint_captions(frame, pane, Box(x, y, across, rows))
+
+
+def _fits_lanes(pane: PlotPane, rows: int) -> bool:
+    return pane.has_lanes and pane.has_values and rows >= len(pane.lines)
+
+
+def column_peaks(values: Values, width: int) -> list[float | None]:
+    """Resample a curve to `width` columns, and keep the highest value of each."""
+    peaks: list[float | None] = []
+    for column in range(width):
+        start = column * len(values) // width
+        end = max(start + 1, (column + 1) * len(values) // width)
+        peaks.append(max((v for v in values[start:end] if v is not None), default=None))
+    return peaks
+
+
+def _paint_lanes(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: int) -> None:
+    """Draw each curve as bars in its own rows, between its peak value and its label."""
+    pitch = area.height // len(pane.lines)
+    for index, line in enumerate(reversed(pane.lines)):
+        base, peaks = area.bottom - 1 - index * pitch, column_peaks(line.values, area.width)
+        top = max(filter(None, peaks), default=0.0)
+        highest = base
+        for x, value in enumerate(peaks, area.x):
+            if value is not None:
+                height = pane.axis.height(value) if pane.axis.decades else value / (top or 1)
+                height *= 1 - 0.125 / pitch  # Lanes must not touch.
+                for up, char in enumerate(vertical_bar_glyphs(height, pitch, scene.glyphs)):
+                    frame.text(x, base - up, char, line.role)
+                    highest = min(highest, base - up)
+        peak = pane.number(float(f"{top:.2g}") if pane.axis.decades else top)
+        frame.right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
+        _paint_label(frame, (area.right + 1, base), line.word, line, right)
+
+
+def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
+    for at, value, text in pane.captions:
+        x = area.right - 1 - (pane.end - at) * area.width // pane.span_us
+        y = area.y + plot_row_for_fraction(pane.axis.height(value), area.height)
+        for start in (x + 2, x - 1 - len(text)):
+            end = start + len(text)
+            is_inside = area.x <= start and end <= area.right
+            if is_inside and not "".join(frame.chars[y][start - 1 : end + 1]).strip():
+                frame.text(start, y, text, "muted")
+                break
 
 
 def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[CurveSegment, ...]:
     """Render the curves of a chart. This is the expensive step, and its result is cached."""
-    if not pane.has_values:
+    if not pane.has_values or _fits_lanes(pane, _curve_rows(box)):
         return ()
     heights = tuple(
         tuple(None if v is None else round(pane.axis.height(v) * SCALE, 1) for v in line.values)
@@ -335,7 +401,7 @@ def _paint_axes(
     for row in range(rows):
         frame.text(x - 1, y + row, glyphs.upright, "border")
     taken: set[int] = set()
-    for tick in reversed(pane.axis.ticks):
+    for tick in () if _fits_lanes(pane, rows) else reversed(pane.axis.ticks):
         row = plot_row_for_fraction(pane.axis.height(tick), rows)
         if row not in taken:
             taken.add(row)
@@ -403,10 +469,16 @@ def _paint_end_labels(
         line = pane.lines[number]
         letter = curve_marker(number, scene.glyphs)
         text = f"{letter} {line.word}" if letter else line.word
-        end = frame.text(x, y + row, fit(text, right - x), line.role, bold=True)
-        room = right - end - 1
-        if room >= len(line.figure):
-            frame.text(end + 1, y + row, line.figure, "")
+        _paint_label(frame, (x, y + row), text, line, right)
+
+
+def _paint_label(
+    frame: Frame, position: tuple[int, int], text: str, line: PlotLine, right: int
+) -> None:
+    x, y = position
+    end = frame.text(x, y, fit(text, right - x), line.role, bold=True)
+    if right - end - 1 >= len(line.figure):
+        frame.text(end + 1, y, line.figure, "")
 
 
 def _assign_label_rows(wanted_rows: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:

@@ -26,7 +26,13 @@ from tui.screens.metrics.plot_contents import (
     secondary_charts,
     write_and_read_latency_charts,
 )
-from tui.screens.metrics.plot_pane import PlotPane, paint_pane, plot_area_width, render_pane_curves
+from tui.screens.metrics.plot_pane import (
+    PlotPane,
+    column_peaks,
+    paint_pane,
+    plot_area_width,
+    render_pane_curves,
+)
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.panels.node_roles import paint_roles_panel
@@ -141,14 +147,8 @@ def _large_chart(scene: Scene) -> PlotName:
 
 def _normalized_heights(chart: PlotPane, width: int) -> list[float | None]:
     """Resample the first curve to `width` columns, as heights from 0 to 1. Peaks are kept."""
-    values = chart.lines[0].values
-    heights: list[float | None] = []
-    for column in range(width):
-        start = column * len(values) // width
-        end = max(start + 1, (column + 1) * len(values) // width)
-        known = [value for value in values[start:end] if value is not None]
-        heights.append(chart.axis.height(max(known)) if known else None)
-    return heights
+    peaks = column_peaks(chart.lines[0].values, width)
+    return [None if peak is None else chart.axis.height(peak) for peak in peaks]
 
 
 def _chart_summary_text(chart: PlotPane, width: int) -> str:

@@ -23,10 +23,10 @@ from tui.screens.observed.picture import is_picture_informative, paint_cluster_p
 from tui.screens.observed.traffic import paint_links_panel
 from tui.screens.overview.diagnosis_panel import diagnosis_panel_height, paint_diagnosis_panel
 from tui.screens.overview.membership_panel import membership_panel_height, paint_membership_panel
-from tui.screens.panels.ownership import paint_ownership_panel
+from tui.screens.panels.ownership import ownership_panel_size, paint_ownership_panel
+from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.panel import paint_recovery_panel
 from tui.status.health.findings import assess_health
-from tui.status.state.coverage import common_ring
 from tui.status.state.system import reports
 
 PanelPainter = Callable[[Frame, Scene, Box], None]
@@ -148,5 +148,5 @@ def _arrange_traffic_panels(
 
 def _ownership_panel_height(scene: Scene) -> int:
     """Return the height of the Ownership panel, or 0 if the cluster has no partitions to show."""
-    ring = common_ring(scene.view.nodes, scene.now)
-    return len(ring.members) + 3 if ring is not None and ring.partitions > 1 else 0
+    ring = ring_state(scene).table
+    return ownership_panel_size(scene)[1] if ring is not None and ring.partitions > 1 else 0

@@ -38,6 +38,7 @@ from tui.screens.panels.ring_state import (
     has_masters,
     master_term,
     owner_marks,
+    replicas_on_other_rings,
     ring_state,
     short_labels,
     shorten,
@@ -233,7 +234,7 @@ def _summarise_ring(
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
     shaped = not scene.colour or scene.glyphs == "ascii"
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
-    entries = _health_legend_entries(ring, health, shaped, highlighted=lit)
+    entries = health_legend_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status(scene, ring, health)
     shares = {
         name: f"{slot_percent(ring, len(own))}%" if ring.slots else f"{len(own)}/{ring.partitions}"
@@ -266,7 +267,7 @@ def _summarise_ring(
     else:
         partitions = counted(ring.partitions, "partition")
         subtitles = [f"{partitions} × {counted(ring.replicas, 'replica')}", partitions]
-    segments, note = _segments(ring, scene.selected, move)
+    segments, note = ring_segments(ring, scene.selected, move)
     return ClusterSummary(
         "Ring", subtitles, status, role, arcs, entries, segments, tuple(shares.items()), move, note
     )
@@ -277,7 +278,7 @@ def _move_status(move: RingMove) -> list[str]:
     return [", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)]
 
 
-def _segments(
+def ring_segments(
     ring: RingTable, selected: NodeId | None, move: RingMove | None
 ) -> tuple[tuple[Segment, ...], StyledText | None]:
     """Return the segments of the band, and the legend entry for their marks. Each partition is a
@@ -349,7 +350,7 @@ def partition_arcs(
     return tuple(arcs), True
 
 
-def _health_legend_entries(
+def health_legend_entries(
     ring: RingTable, health: RingHealth, use_shapes: bool, *, highlighted: bool
 ) -> tuple[LegendEntry, ...]:
     replicas, quorum = ring.replicas, health.quorum
@@ -369,8 +370,8 @@ def _health_legend_entries(
             (f"{few} up", f"have {few} up"),
         ]
         if health.divided:
-            texts[0] = ("replicas on one side", "have all replicas on one side")
-            texts[1] = ("divided", "have a quorum on one side")
+            texts[0] = ("on one side", "have all replicas on one side")
+            texts[1] = ("divided", "are divided, with a quorum on one side")
             texts[2] = ("no quorum", "have a quorum on no side")
     return tuple(
         LegendEntry(
@@ -486,7 +487,7 @@ def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
     if not location.key:
         return RingMarker(turn, (place,) if ring.slots else (place, str(location.partition)))
     labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
-    return RingMarker(turn, labels, place if box.height >= 20 else "")
+    return RingMarker(turn, (*labels, "key"), place if box.height >= 20 else "")
 
 
 def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
@@ -545,6 +546,8 @@ def _tags_by_node(
             texts = (ordinal,) if ranked else _key_abbreviations(location.key)
             if state.conditions[name] != "down":
                 tags[name] = (NodeBadge(KEY_MARK, texts if location.key else (ordinal,), "accent"),)
+        for name in replicas_on_other_rings(state, location) if location.key else ():
+            tags[name] = (NodeBadge(KEY_MARK, _key_abbreviations(location.key), "accent"),)
     if state.membership.network_groups:
         for name in state.membership.observers:
             if count := sum(hints.count for hints in nodes[name].hints):

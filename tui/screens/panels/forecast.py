@@ -24,6 +24,7 @@ from tui.status.state.coverage import (
     replicas_per_member,
 )
 from tui.status.state.masters import architecture_of
+from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
 from tui.view.format import counted, duration, joined
@@ -343,6 +344,7 @@ def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[tuple[
     """Forecast when the stored hints will be delivered to their target nodes."""
     waiting: dict[NodeId, int] = {}
     across: dict[NodeId, int] = {}
+    cuts = [{*link} for link in one_way_cuts(scene.view)]  # A delivery needs both directions.
     for node in scene.view.nodes.values():
         if not is_live(node, scene.now):
             continue
@@ -350,9 +352,8 @@ def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[tuple[
             (s for s in membership.network_groups if node.name in s), membership.observers
         )
         for depth in node.hints:
-            deliverable = (
-                across if membership.network_groups and depth.target not in reached else waiting
-            )
+            is_split_off = membership.network_groups and depth.target not in reached
+            deliverable = across if is_split_off or {node.name, depth.target} in cuts else waiting
             deliverable[depth.target] = deliverable.get(depth.target, 0) + depth.count
     deliverable: dict[NodeId, int] = {}
     refused: dict[NodeId, int] = {}

@@ -55,6 +55,8 @@ class _Grid(NamedTuple):
     """The mapping of partitions to columns."""
 
     partitions: int
+    replicas: int
+    """Number of replicas of all partitions in one ring."""
     slots: int
     left: int
     per_column: int
@@ -100,7 +102,8 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     width, height = box.width - 3, box.height - 2  # The table also uses the right margin.
     room = max(1, width - left)
     cells = 2 if room >= 2 * ring.partitions + 4 else 1
-    grid = _Grid(ring.partitions, ring.slots, left, -(-ring.partitions // room), cells)
+    replicas = sum(map(len, partitions_by_node(ring).values()))
+    grid = _Grid(ring.partitions, replicas, ring.slots, left, -(-ring.partitions // room), cells)
     unit = counted(grid.per_column, "partition")
     if ring.slots:
         unit = counted(grid.per_column * ring.slots // ring.partitions, "slot")
@@ -180,7 +183,7 @@ def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) 
 
 @lru_cache(maxsize=4)
 def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: int) -> Frame:
-    frame, total = Frame(width, len(rows)), sum(len(row.owned) for row in rows)
+    frame = Frame(width, len(rows))
     for y, row in enumerate(rows):
         if row.selected:
             frame.text(0, y, row.label, "badge", bg="selection", bold=True)
@@ -190,8 +193,8 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
         for start in range(0, grid.partitions, grid.per_column):
             run = range(start, min(grid.partitions, start + grid.per_column))
             frame.text(grid.partition_x(start), y, *_ownership_symbol(row, run, glyphs))
-        if not grid.slots and total:
-            _paint_replica_count(frame, grid.right_edge_x + 1, y, row, total)
+        if not grid.slots and grid.replicas:
+            _paint_replica_count(frame, grid.right_edge_x + 1, y, row, grid.replicas)
     return frame
 
 

@@ -134,6 +134,15 @@ def highlighted_partition(scene: Scene) -> int | None:
     return None if location is None else location.partition
 
 
+def replicas_on_other_rings(state: RingState, location: Location) -> list[NodeId]:
+    """Return the nodes that store a partition only in the ring of another side of a split."""
+    return [
+        name
+        for name, owned in state.owned.items()
+        if location.partition in owned and name not in location.replicas
+    ]
+
+
 def fallback_nodes(state: RingState, location: Location) -> dict[NodeId, NodeId]:
     """Return the fallback nodes that accept a partition's writes while replicas are down. The
     result maps each fallback node to the replica that it replaces.

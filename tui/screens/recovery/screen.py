@@ -1,8 +1,8 @@
 """The Recovery tab: the open incident, or else the latest one, stage by stage.
 
 The panels show the strip of stages with all forecasts, the chart, an explanation of the current stage, the
-measured claims and the other incidents. A wide terminal adds the cluster picture. A small terminal shows the chart and
-one panel with the rest, in order of importance.
+measured claims and the other incidents. A wide terminal adds the cluster picture, or in a split the ring of each side.
+A small terminal shows the chart and one panel with the rest, in order of importance.
 """
 
 from __future__ import annotations
@@ -32,6 +32,7 @@ from tui.screens.panels.stages import (
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.chart import clauses_that_fit, paint_chart, stage_note
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
+from tui.screens.recovery.side_rings import paint_side_rings, sides_with_rings
 from tui.screens.recovery.sides import paint_split_panel, split_lines, split_row
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
@@ -73,6 +74,15 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     paint_incident_panel(frame, scene, strip, incident, tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
+    if is_large and sides_with_rings(scene):
+        top, rings = rest.split_top(chart_rows)
+        chart, right = top.split_left(top.width - 70)
+        measured, text = right.split_top(len(measure_claims(scene)) + 3)
+        _paint_chart_panel(frame, scene, chart, incident, stages)
+        _paint_claims(frame, scene, measured)
+        _paint_explanation(frame, scene, text, incident, stages)
+        paint_side_rings(frame, scene, rings)
+        return frame
     if is_large and is_picture_informative(scene):
         left, right = rest.split_left(rest.width - 70)
         picture, measured = right.split_bottom(max(11, right.height - 34))

@@ -43,7 +43,8 @@ def _side_summary(scene: Scene) -> list[str]:
     ]
 
 
-def _side_lines(scene: Scene, side: Side) -> list[Line]:
+def side_lines(scene: Scene, side: Side) -> list[Line]:
+    """Describe one side in up to three rows."""
     view, (ring, service, hints) = scene.view, _side_clauses(scene, side)
     if side.service != "writes" and _REJECTIONS[side.service] != ring:
         service += f": {_REJECTIONS[side.service]}"
@@ -88,7 +89,7 @@ def split_row(scene: Scene, incident: Incident | None, width: int) -> str:
 def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[Line]]:
     """Return the title and the rows that describe a current split, or the merge after a split."""
     if sides := network_sides(scene.view, scene.now):
-        lines = [line for side in sides for line in _side_lines(scene, side)]
+        lines = [line for side in sides for line in side_lines(scene, side)]
         if rooms := len(check_rooms(scene.view, scene.now).duplicated):
             lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))
         return "Sides", lines
@@ -100,7 +101,10 @@ def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[Line
 
 
 def paint_split_panel(frame: Frame, box: Box, title: str, lines: list[Line]) -> None:
-    inner = paint_panel(frame, box, title)
+    paint_lines(frame, paint_panel(frame, box, title), lines)
+
+
+def paint_lines(frame: Frame, inner: Box, lines: list[Line]) -> None:
     for y, (variants, role) in enumerate(lines[: inner.height], start=inner.y):
         text = first_fitting(variants, inner.width) or fit(variants[-1], inner.width)
         frame.text(inner.x, y, text, role, bold=role == "title")

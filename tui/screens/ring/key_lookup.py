@@ -15,6 +15,7 @@ from tui.screens.panels.ring_state import (
     RingState,
     fallback_nodes,
     node_labels,
+    replicas_on_other_rings,
     ring_state,
     shorten,
 )
@@ -247,11 +248,8 @@ def _describe_partition_state(
         if down:
             return [f"{subject}."], "warn"
         return [_WITH_MASTER.get(architecture_of(scene.view), "")], "muted"
-    sides = [
-        side
-        for side in state.membership.network_groups
-        if not set(side).isdisjoint(location.replicas)
-    ]
+    stored_on = {*location.replicas, *replicas_on_other_rings(state, location)}
+    sides = [side for side in state.membership.network_groups if not stored_on.isdisjoint(side)]
     if len(sides) > 1:
         short = "The split divides the replicas."
         return [f"{short} They can diverge until it heals.", short], "warn"

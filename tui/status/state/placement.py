@@ -60,9 +60,22 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
         groups = serving_members_by_side(ring, view.nodes, membership)
     else:
         groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
+    return _rate_partitions(view, ring, groups, _divided_partitions(view, ring, membership))
+
+
+def side_health(view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]) -> RingHealth:
+    """Rate every partition by the replicas that one side of a split can reach."""
+    reachable = frozenset(index for index, name in enumerate(ring.members) if name in side)
+    return _rate_partitions(view, ring, (reachable,), frozenset())
+
+
+def _rate_partitions(
+    view: ClusterView, ring: RingTable, groups: tuple[frozenset[int], ...], divided: frozenset[int]
+) -> RingHealth:
+    """Rate the partitions. Each of `groups` has the indexes of members that reach each other."""
+    nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
     filling = frozenset((index, p) for index, node in nodes for p in node.filling_partitions)
     quorum = min(ring.replicas, write_and_read_quorums(view)[0] or ring.replicas // 2 + 1)
-    divided = _divided_partitions(view, ring, membership)
 
     def compute_health() -> RingHealth:
         partitions: list[Health] = []

@@ -75,7 +75,9 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "ring": _MergedLineTemplates("{nodes} switched to a ring of {amount} nodes"),
     "owner.filled": _MergedLineTemplates("{nodes} finished receiving partitions"),
     "hints.stored": _MergedLineTemplates("{nodes} stored hints for {subjects}"),
-    "hints.delivered": _MergedLineTemplates("{nodes} delivered hints to {subjects}"),
+    "hints.delivered": _MergedLineTemplates(
+        "{nodes} delivered hints to {subjects}", per_subject=False
+    ),
     "rr.repair": _MergedLineTemplates("{nodes} performed read repair"),
     "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed"),
     "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed"),
@@ -153,6 +155,8 @@ def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
             for kind in _ACCUSATIONS:
                 growing.pop((kind, line.subject, 0), None)
         key = (line.kind, line.subject if summary.per_subject else "", line.amount)
+        if line.kind == "ring":  # A row must not include a change that followed a later row.
+            growing = {k: g for k, g in growing.items() if k[0] != "ring" or k == key}
         group = growing.get(key)
         if group is not None and line.at - group[0].at <= MERGE_US:
             group.append(line)
@@ -198,7 +202,7 @@ def _sentences(
     reporters = sorted({line.node for line in lines}, key=natural_order)
     subjects = sorted({line.subject for line in lines if line.subject}, key=natural_order)
     template = summary.singular if len(reporters) == 1 and summary.singular else summary.text
-    mutual = first.kind == "met" and len(reporters) > 1 and {*reporters} == {*subjects}
+    mutual = not summary.per_subject and len(reporters) > 1 and {*reporters} == {*subjects}
     everyone = (
         first.kind == "dead"
         and len(reporters) > 2

@@ -2,15 +2,46 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
+from msgspec.structs import replace
 
 from cluster.config import SECOND
 from cluster.messages import PutRequest
 from cluster.sim.faults import Episode
 from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.store.ring import partition_of
 from tests.tui.truth.run import Run
+from tui.draw.cluster_drawing import KEY_MARK
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture import node_boxes
+from tui.screens.panels.ring_state import followed_key_location, ring_state
+from tui.screens.recovery.side_rings import sides_with_rings
 from tui.screens.registry import paint_screen
+from tui.status.state.placement import Health, side_health
 from tui.status.state.sides import network_sides, one_way_cuts
+
+
+def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
+    """Check the frames of a split in which n3, n4 and n5 have removed n1 and n2."""
+    minority, majority = sides_with_rings(scene)
+    healths = [side_health(scene.view, ring, side.nodes) for side, ring in (minority, majority)]
+    assert [{*health.partitions} for health in healths] == [
+        {Health.DEGRADED, Health.CRITICAL},
+        {Health.FULL},
+    ]
+    owned = ring_state(scene).owned
+    for screen in ("home", "ring"):
+        shares = re.findall(r"[\d.]+%", "\n".join(paint_screen(screen, scene, 200, 55).lines()))
+        assert {*shares} == {f"{len(each) / 192:.1%}" for each in owned.values()}
+    key = next(k for k in map(str, range(99)) if partition_of(k.encode(), 64) in owned["n1"])
+    following = replace(scene, followed_key=key)
+    location = followed_key_location(following)
+    boxes = node_boxes(
+        following, ring_state(following), {n: n for n in owned}, location, numbered=False
+    )
+    assert boxes["n1"].tags[0].symbol == KEY_MARK
 
 
 @pytest.mark.slow
@@ -25,6 +56,7 @@ def test_sides_and_their_merge_match_the_simulation() -> None:
     minority, majority = network_sides(scene.view, scene.now)
     assert [len(side.ring.members) for side in (minority, majority) if side.ring] == [5, 3]
     assert minority.hints == sum(run.truth().running[name].hints for name in minority.nodes) > 0
+    assert_screens_use_the_ring_of_each_side(scene)
     duplicates = {name for name, room in scene.view.rooms.by_name.items() if room.instances[1:]}
 
     *_, scene = scenes

@@ -1,0 +1,74 @@
+"""One panel for each side of a split, with the ring that this side uses and the replicas that it reaches."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from cluster.values.snapshot import RingTable
+from tui.draw.cluster_drawing import ClusterDiagram, draw_cluster
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, paint_panel
+from tui.draw.ring_band import legend_swatch
+from tui.glyphs import SETS
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture import (
+    health_legend_entries,
+    node_boxes,
+    partition_arcs,
+    picture_labels,
+    ring_segments,
+)
+from tui.screens.panels.ring_state import ring_state
+from tui.screens.recovery.sides import paint_lines, side_lines
+from tui.status.state.placement import partitions_by_node, side_health
+from tui.status.state.sides import Side, network_sides
+from tui.view.format import listed
+
+_SIDES_MAX: Final = 3
+
+
+def sides_with_rings(scene: Scene) -> list[tuple[Side, RingTable]]:
+    """Return the sides of a split with their rings, or nothing if they can't all be drawn."""
+    sides = network_sides(scene.view, scene.now) if ring_state(scene).has_ring else []
+    rings = [(side, side.ring) for side in sides if side.ring is not None]
+    return rings if len(rings) == len(sides) <= _SIDES_MAX else []
+
+
+def paint_side_rings(frame: Frame, scene: Scene, box: Box) -> None:
+    sides = sides_with_rings(scene)
+    for index, (side, ring) in enumerate(sides):
+        panel, box = box.split_left(box.width // (len(sides) - index))
+        _paint_side(frame, scene, panel, side, ring)
+
+
+def _paint_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTable) -> None:
+    health = side_health(scene.view, ring, side.nodes)
+    shaped = not scene.colour or scene.glyphs == "ascii"
+    legend = [
+        [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
+        for entry in health_legend_entries(ring, health, shaped, highlighted=False)
+        if entry.partitions
+    ]
+    inner = paint_panel(frame, box, "Ring", subtitle=f"of {listed(side.nodes)}", legend=legend)
+    lines = side_lines(scene, side)
+    picture, text = inner.split_bottom(len(lines))
+    paint_lines(frame, text, lines)
+    boxes = node_boxes(
+        scene, ring_state(scene), picture_labels(scene, picture), None, numbered=False
+    )
+    owned, dead = partitions_by_node(ring), SETS[scene.glyphs].dead
+    nodes = (
+        node._replace(share=f"{len(owned.get(name, ()))}/{ring.partitions}")
+        if name in side.nodes
+        else node._replace(condition="down", symbol=dead, caption="split", tags=())
+        for name, node in boxes.items()
+        if name in owned or name in side.nodes
+    )
+    drawing = ClusterDiagram(
+        sides=(tuple(nodes),),
+        arcs=partition_arcs(health.partitions, None, shaped)[0],
+        segments=ring_segments(ring, None, None)[0],
+        glyphs=scene.glyphs,
+        colour=scene.colour,
+    )
+    frame.paste(draw_cluster(drawing, picture.width, picture.height), picture.x, picture.y)
