@@ -41,6 +41,8 @@ ENTRIES: Final = (
       figure="latencies"),
     E(("Throughput", "requests/s", "ok", "failed"), "The requests that succeed and fail per second.",
       screens=_PLOTS),
+    E(("peak",), "Each lane shows one curve. Its highest value is on the left, and its latest value is on the right.",
+      screens=_PLOTS),
     E(("Traffic", "traffic", "between nodes"), "The total that all nodes send to each other, by message type.",
       screens=_PLOTS),
     E(("Convergence", "changes", "converged", "spreading"),

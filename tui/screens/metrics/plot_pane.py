@@ -25,7 +25,7 @@ from typing import Final, Literal, NamedTuple, Protocol, cast
 from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
-from tui.draw.frame import DotRaster, Frame
+from tui.draw.frame import DotRaster, Frame, ink_at
 from tui.draw.panel import Box, fit, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS, Glyphs, GlyphSet
@@ -359,8 +359,10 @@ def _paint_lanes(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: i
             if value is not None:
                 height = pane.axis.height(value) if pane.axis.decades else value / (top or 1)
                 height *= 1 - 0.125 / pitch  # Lanes must not touch.
+                # A bar that covers the line of a fault takes its colour.
+                role = line.role if frame.is_blank(x, base) else ink_at(frame.inks[base][x]).fg
                 for up, char in enumerate(vertical_bar_glyphs(height, pitch, scene.glyphs)):
-                    frame.text(x, base - up, char, line.role)
+                    frame.text(x, base - up, char, role)
                     highest = min(highest, base - up)
         peak = pane.number(float(f"{top:.2g}") if pane.axis.decades else top)
         frame.right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
@@ -375,7 +377,7 @@ def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
             end = start + len(text)
             is_inside = area.x <= start and end <= area.right
             if is_inside and not "".join(frame.chars[y][start - 1 : end + 1]).strip():
-                frame.text(start, y, text, "muted")
+                frame.text(start, y, text)
                 break
 
 
