@@ -183,7 +183,7 @@ class _ClusterPainter:
             label = pin.labels[-1]
             home = Box(x - len(label) // 2, y, len(label), 1)
             places = (
-                box for box in nearby_boxes(home, len(label), 1) if not overlaps(box, margins, 1)
+                box for box in nearby_boxes(home, len(label), 5) if not overlaps(box, margins, 1)
             )
             self._label(label, places, Ink("accent", bold=True))
         if pin.caption:

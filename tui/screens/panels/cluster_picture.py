@@ -86,6 +86,8 @@ _MESH_NODES_MAX: Final = 8
 _RANGES_MAX: Final = 24
 """With more ranges than this, ownership is too fragmented to label each range with its owner."""
 _ARROWS_MAX: Final = 4
+_SHORT_KEY_MAX: Final = 5
+"""Characters of a key whose marker on the ring always shows the key itself."""
 DRAWING_MIN: Final = (16, 5)
 """Columns and rows below which the panel shows only its title and status."""
 
@@ -487,7 +489,9 @@ def _pin(ring: RingTable, location: Location, box: Box) -> RingMarker:
     if not location.key:
         return RingMarker(turn, (place,) if ring.slots else (place, str(location.partition)))
     labels = tuple(shorten(location.key, width) for width in (max(9, box.width // 4), 9))
-    return RingMarker(turn, (*labels, "key"), place if box.height >= 20 else "")
+    # A short word beside the marker is clearer than the key itself several rows away.
+    labels += ("key",) * (len(location.key) > _SHORT_KEY_MAX)
+    return RingMarker(turn, labels, place if box.height >= 20 else "")
 
 
 def _ranges(ring: RingTable, labels: dict[str, str]) -> tuple[Range, ...]:
