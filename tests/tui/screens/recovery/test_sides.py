@@ -12,6 +12,7 @@ from cluster.messages import PutRequest
 from cluster.sim.faults import Episode
 from cluster.sim.interactive.commands import ManualFault, Setup
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 from tests.tui.truth.run import Run
 from tui.draw.cluster_drawing import KEY_MARK
 from tui.scene import Scene
@@ -35,13 +36,15 @@ def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
     for screen in ("home", "ring"):
         shares = re.findall(r"[\d.]+%", "\n".join(paint_screen(screen, scene, 200, 55).lines()))
         assert {*shares} == {f"{len(each) / 192:.1%}" for each in owned.values()}
-    key = next(k for k in map(str, range(99)) if partition_of(k.encode(), 64) in owned["n1"])
+    key = next(
+        k for k in map(str, range(99)) if partition_of(k.encode(), 64) in owned[NodeId("n1")]
+    )
     following = replace(scene, followed_key=key)
     location = followed_key_location(following)
     boxes = node_boxes(
         following, ring_state(following), {n: n for n in owned}, location, numbered=False
     )
-    assert boxes["n1"].tags[0].symbol == KEY_MARK
+    assert boxes[NodeId("n1")].tags[0].symbol == KEY_MARK
 
 
 @pytest.mark.slow

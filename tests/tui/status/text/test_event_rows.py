@@ -33,6 +33,17 @@ def test_other_subjects_kinds_and_figures_stay_apart() -> None:
     assert sizes(line(0, "n1", "ring", amount=4), line(1, "n2", "ring", amount=5)) == [1, 1]
 
 
+def test_the_last_row_about_the_ring_has_its_final_size() -> None:
+    changes = [("n1", 5), ("n4", 4), ("n4", 5)]
+    lines = [line(at, node, "ring", amount=size) for at, (node, size) in enumerate(changes)]
+    assert merge_lines(lines, NODES)[-1].lines[0].amount == 5
+
+
+def test_hints_that_nodes_exchange_take_one_row() -> None:
+    pairs = [("n3", "n4"), ("n4", "n5"), ("n5", "n3")]
+    assert sizes(*(line(0, node, "hints.delivered", target) for node, target in pairs)) == [3]
+
+
 @pytest.mark.parametrize(
     "between", [line(1, LAB, "fault.end.kill", "n3"), line(1, "n1", "alive", "n3")]
 )
