@@ -5,6 +5,7 @@ from __future__ import annotations
 from cluster.values.members import NodeId
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
+from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.details.key_detail import (
     compare_with_replicas,
@@ -45,6 +46,8 @@ def paint_key_panel(
         state, copy = node_state(view, name, scene.now), by_node.get(name, KeyCopy(name, 0))
         frame.text(inner.x, y, state.glyph(scene.glyphs), state.role)
         frame.text(inner.x + 2, y, name, "title", bold=True)
+        if name == scene.selected:
+            frame.text(inner.x + 1, y, f"{SETS[scene.glyphs].here}{name}", "selection", bold=True)
         frame.hit(inner.x, y, 5, 1, name)
         if not key:
             frame.text(inner.x + 6, y, view.nodes[name].process, "muted")

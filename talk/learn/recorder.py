@@ -116,7 +116,7 @@ async def record_lesson(
                 exported=True,
                 followed_key=key,
                 story_selection=selection,
-                stepping=steps and StepView(steps),
+                stepping=None if steps is None else StepView(steps),
             )
             clip += frames_of(view, scene, session)
 
