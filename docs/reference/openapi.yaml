@@ -1897,3 +1897,96 @@ components:
       - epoch
       - ready
       - waiting_on
+x-error-codes:
+  absent: The key has never been written, or has been deleted.
+  bad act: The `act` parameter has an invalid value.
+  bad address: The address to join is not in the form HOST:PORT, or its host can't be resolved.
+  bad behaviour: The `behaviour` parameter is not a valid name for a room type.
+  bad fault: The parameters of the fault are invalid.
+  bad flow: The pipeline definition is invalid.
+  bad header: A request header is malformed or unsupported. An unsupported `Content-Encoding` has the status 415.
+  bad keep: The `keep` parameter has an invalid value.
+  bad key: The key contains invalid percent-encoding.
+  bad message: The request to close a room has a body.
+  bad name: The pipeline name is invalid.
+  bad number: A numeric query parameter has an invalid value.
+  bad order: The request body is not a valid command or fault.
+  bad peer: The list of peers includes the node itself.
+  bad query: The query string is malformed.
+  bad request: The request is not valid HTTP. An overlong request line or header has the status 431.
+  bad room name: The room name is invalid.
+  bad topic: The topic name is empty, too long or not valid UTF-8.
+  bad type: The `type` parameter is missing or names an unknown CRDT type.
+  bad update: The request body is not a valid update for the CRDT type.
+  body too long: The request body is larger than 1 MiB.
+  changed: The condition in `If-Match` or `If-None-Match` is false.
+  context too long: The causal context of the key has reached its maximum number of entries.
+  crashed: The room's code failed while it handled the message, so the room's state is unchanged.
+  damaged: The stored state of the room can't be decoded.
+  defect: The node encountered an internal error and wrote the details to its log.
+  does not fit: The write doesn't match the type of the stored value, or it would exceed the size limit of a CRDT.
+  elsewhere: The room runs on a different node. Nodes use this code to redirect each other.
+  empty key: The path doesn't contain a key.
+  faults not allowed: The node was started without `--allow-faults`.
+  fenced: The write was rejected because the room has been restarted with a higher fencing token.
+  flow runs: A pipeline with this name is already running.
+  given up: The room is quarantined because it crashed repeatedly.
+  headers too long: The request headers are larger than 32 KiB in total.
+  hung up: The client disconnected before it had sent the whole body.
+  key too long: The key is longer than 1,024 bytes.
+  leaving: The node is leaving the cluster. Send the request to another node.
+  mailbox full: The room's mailbox is full.
+  message too long: The message exceeds the size limit for a room or a topic.
+  method not allowed: The path doesn't support this method. The `Allow` header lists the supported methods.
+  no answer: The node forwarded the request, but received no response in time.
+  no conditions: The path, the architecture or the master's release doesn't support this conditional write.
+  no home: No node is currently available to run the room.
+  no master: The cluster currently has no master.
+  no quorum: Too few replicas responded to the read, so the key might exist.
+  no rooms: The architecture of the cluster doesn't support rooms.
+  no such count: A subscriber count is negative. Nodes use this code internally.
+  no such flow: No pipeline with this name is running.
+  no such member: A stage of the pipeline names a node that is not a member of the cluster.
+  no such path: The API has no route with this path.
+  no such room: The room has not been opened, or has been closed.
+  no such topic: The topic name is invalid.
+  no such transfer: The node has no transfer of this partition to cancel or resume.
+  no token: The access token is missing or invalid.
+  no worker: The worker process for user-defined rooms is not running.
+  nonsense: Another node sent a response of an unexpected type.
+  not allowed: The scope of the access token doesn't permit this request.
+  not forgotten: The node can't be forgotten, for example because it is still running.
+  not known: Too few replicas responded to determine whether the room exists.
+  not started: The node couldn't start the room.
+  not stored: The node couldn't write the command to its disk, so a restart would undo the command.
+  not the master: The request was forwarded to a node that is not the master.
+  not understood: The room doesn't recognize the message.
+  nothing to drain: The architecture of the cluster doesn't support draining.
+  overload: The node has too many connections or pending requests. Retry later.
+  quorum fixed: The architecture of the cluster doesn't accept the `r`, `w`, `pr` and `pw` parameters.
+  quorum not reached: Too few replicas acknowledged the write. If `may_still_land` is true, the write might still
+    be applied.
+  quorum too large: The requested quorum is larger than the number of replicas.
+  reserved key: Keys that start with `room/` can be written only by rooms.
+  reserved topic: Only a room can publish on its topic, `room/NAME`.
+  reserved type: The media type is reserved for CRDT values.
+  room full: The message would make the room's state larger than its limit.
+  stopped: The node is shutting down. Send the request to another node.
+  too many flows: The cluster already runs the maximum number of pipelines.
+  too many hints: A fallback node already stores the maximum number of hints for the unreachable replica.
+  too many listeners: The node already has the maximum number of subscriber connections.
+  too many observers: The node already has the maximum number of connections to `/facts`.
+  too many rooms: The node already runs the maximum number of rooms.
+  too many siblings: The key has too many siblings. Read the key, and write it with the returned context.
+  too many subscribers: The topic has more subscribers than the node supports.
+  too many topics: The node already has subscribers on the maximum number of topics.
+  too slow: The client didn't send the whole request body within 30 seconds.
+  unknown: The outcome of the request is unknown. Retry only if the request is idempotent.
+  unknown behaviour: The node doesn't define the requested room type.
+  unknown parameter: The route doesn't accept one of the query parameters.
+  unreachable: The node can't reach any replica of the key.
+  upgrade required: The request is not a valid WebSocket handshake.
+  value too long: The value is larger than 1 MiB.
+  version not supported: The request uses a protocol version other than HTTP/1.0 or HTTP/1.1.
+  wrong host: The node listens on loopback, but the `Host` header names another host.
+  wrong origin: The request was sent by a web page of another site.

@@ -68,7 +68,7 @@ def build_pages(out: Path) -> None:
         index = (project / "docs" / "README.md").read_text("utf-8")
         config = project / "mkdocs.yml"
         config.write_text(_CONFIG + yaml.safe_dump({"nav": _navigation(index)}), "utf-8")
-        _run_python("build the manual", "-m", "zensical", "build", "--strict", "-f", str(config))
+        _run_python("build the manual", "-Pm", "zensical", "build", "--strict", "-f", str(config))
         shutil.copytree(project / "site", out, dirs_exist_ok=True)
     # These files need the site's address, which is unknown.
     for name in ("404.html", "sitemap.xml"):
@@ -104,7 +104,7 @@ def adapt_for_site(text: str, name: str) -> str:
         return label if path.startswith("../") else link[0]
 
     def add_button(command: re.Match[str]) -> str:
-        link = f'<a class="md-button" href="{top}../index.html{escape(command[1])}">'
+        link = f'<a class="md-button md-button--primary" href="{top}../index.html{escape(command[1])}">'
         return f"{command[0]}\n\n<p>{link}Run this scenario in your browser</a></p>"
 
     return SCENARIO.sub(add_button, _LINK.sub(replace_link, _indent_lists(text)))

@@ -162,7 +162,7 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     "rooms-silent": (
         lambda: rooms_text(judged(place("a"), silent=(N2, N10))),
         [
-            "1 room on 1 node, it has exactly one instance; n2 n10 did not respond, so the list might be incomplete."
+            "1 room on 1 node, with exactly one instance; n2 n10 did not respond, so the list might be incomplete."
         ],
     ),
     "rooms-dead": (

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 
 from cluster.config import DEMO, LAN
@@ -145,7 +146,11 @@ def _parameters() -> Iterator[tuple[str, ...]]:
         docs = {each.name: each.doc for each in source.attributes(source.definition(type(demo)))}
         for name in names:
             values = (format_value(name, getattr(profile, name)) for profile in (demo, lan))
-            yield (f"`{group}.{name}`", *values, docs[name])
+            yield (
+                f"`{group}.{name}`",
+                *values,
+                re.split(r"(?<=\.)\s", docs[name])[0].replace(", in microseconds", ""),
+            )
 
 
 def format_value(name: str, value: object) -> str:

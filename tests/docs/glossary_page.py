@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from tests.docs.markdown import anchor, page
+from tests.docs.markdown import page
 from tui.cli.manual_pages import ALIASES
 from tui.terms import TERMS, Term
 
 INTRODUCTION = """
 This page defines the terms that the manual and the dashboard use. Most entries give the general
 meaning first, and then explain how masterless applies it. To read a definition in a terminal, run
-`./demo.sh help TERM`, which also names the tab that shows the term. In the dashboard, type `:explain TERM`.
+`./demo.sh help TERM`, which also lists related terms. In the dashboard, type `:explain TERM`.
 """
 
 
@@ -23,7 +23,5 @@ def render() -> str:
 def _entry(term: Term) -> Iterator[str]:
     yield f"## {term.name}"
     yield f"{term.definition} {term.application}".strip()
-    links = [f"[{name}](#{anchor(name)})" for name in term.related]
-    page_name = ALIASES.get(term.page, term.page)
-    details = f" Read [{page_name}](../{page_name}.md)." if page_name else ""
-    yield f"See also {', '.join(links)}.{details}"
+    if page_name := ALIASES.get(term.page, term.page):
+        yield f"See [{page_name}](../{page_name}.md)."

@@ -43,6 +43,27 @@ Any operation can also fail for a general reason, such as a missing token or an 
 """
 
 
+ERROR_FAMILIES = {
+    "The named part of the request is missing or invalid.": (
+        "bad act", "bad address", "bad behaviour", "bad fault", "bad flow", "bad keep", "bad key",
+        "bad name", "bad number", "bad query", "bad room name", "bad topic", "bad type",
+        "bad update", "empty key", "no such topic",
+    ),
+    "The named part of the request exceeds [its limit](limits.md).": (
+        "body too long", "key too long", "message too long", "value too long",
+    ),
+    "The named pipeline, node, route or room doesn't exist.": (
+        "no such flow", "no such member", "no such path", "no such room",
+    ),
+    "The maximum number of pipelines, subscribers, `/facts` connections, rooms or topics is reached.": (
+        "too many flows", "too many listeners", "too many observers", "too many rooms",
+        "too many topics",
+    ),
+    "The node is leaving the cluster or shutting down. Send the request to another node.": (
+        "leaving", "stopped",
+    ),
+}  # fmt: skip
+"""The meanings that several codes with the same status share."""
 MAIN_OBJECTS = (
     "Error", "WriteResult", "Siblings", "Sibling", "RoomResult", "FencingToken", "TopicMessage",
     "Command", "Fault",
@@ -56,7 +77,6 @@ def render() -> str:
         key for each in TEXT["operations"].values() for key in each.get("parameters", ())
     )
     shared = [key for key, count in uses.items() if count > 1]
-    errors = [(f"`{code}`", str(status), text) for code, (status, text) in ERRORS.items()]
     return page(
         "HTTP API reference",
         INTRODUCTION,
@@ -72,8 +92,17 @@ def render() -> str:
         "The [OpenAPI file](openapi.yaml) describes these objects and all others.",
         *(block for name in MAIN_OBJECTS for block in _object(name, TEXT["schemas"][name])),
         ERROR_NOTES,
-        table(("Code", "Status", "Meaning"), errors),
+        table(("Code", "Status", "Meaning"), _error_rows()),
     )
+
+
+def _error_rows() -> Iterator[tuple[str, str, str]]:
+    remaining = dict(ERRORS)
+    for meaning, codes in ERROR_FAMILIES.items():
+        (status,) = {remaining.pop(code)[0] for code in codes}
+        yield code_list(codes), str(status), meaning
+    for code, (status, text) in remaining.items():
+        yield f"`{code}`", str(status), text
 
 
 def _operation(name: str, scope: str | None, shared: list[str]) -> Iterator[str]:

@@ -13,7 +13,7 @@ import msgspec
 from msgspec import inspect as types
 
 from cluster.values.findings import AlarmCode, NoticeCode, StatementCode
-from tests.docs.markdown import anchor, page, table
+from tests.docs.markdown import anchor, code_list, page, table
 from tui.cli import errors
 from tui.cli.text.status_report import UNANSWERED, Status
 from tui.status.health.causes import Cause
@@ -40,6 +40,14 @@ SCHEMA_ONLY = (
     "recovery", "measured stage", "restart",
 )  # fmt: skip
 """The objects with details of external systems, which only the JSON Schema describes."""
+
+MAIN_NOTICES = (
+    "began-empty", "check-skipped", "clock-skew", "disk-refuses-writes", "hints-waiting",
+    "no-failure-margin", "node-silent", "nodes-serve", "not-connected", "not-started",
+    "out-of-reach", "owns-nothing", "replicas-reduced", "route-needed", "route-uncertain",
+    "setup-incomplete", "uneven-ownership", "versions-differ", "was-connected", "writes-discarded",
+)  # fmt: skip
+"""The notices that an operator might act on. The page gives only the names of the others."""
 
 INTRODUCTION = """
 This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of
@@ -108,7 +116,10 @@ def render() -> str:
         SUBCODES,
         _codes("Subcode", "subcode", get_args(Cause)),
         NOTICES,
-        _codes("Code", "notice", sorted((*get_args(NoticeCode), *get_args(StatementCode)))),
+        table(("Code", "Meaning"), [(f"`{code}`", _notices()[code]) for code in MAIN_NOTICES]),
+        "The other notices describe the state of the cluster or the progress of a recovery. The "
+        "[JSON Schema](status.schema.json) defines them: "
+        f"{code_list(code for code in _notices() if code not in MAIN_NOTICES)}.",
         FIELDS,
         *(
             block
@@ -126,7 +137,14 @@ def render_schema() -> str:
         definition = schema["$defs"][struct.cls.__name__]
         for key, text in _field_descriptions(name, struct).items():
             definition["properties"][key]["description"] = re.sub(r"\[(.*?)\]\(.*?\)", r"\1", text)
+    schema["$defs"]["NoticeCode"] = {
+        "oneOf": [{"const": code, "description": text} for code, text in _notices().items()]
+    }
     return json.dumps(schema, indent=2) + "\n"
+
+
+def _notices() -> dict[str, str]:
+    return _descriptions(TEXT["notice"], sorted((*get_args(NoticeCode), *get_args(StatementCode))))
 
 
 def _descriptions(descriptions: dict[str, str], names: Iterable[str]) -> dict[str, str]:

@@ -111,7 +111,7 @@ def to_command_error(address: str, error: ClientError) -> CommandError:
         )
     if error.kind == "protocol":
         return NotANodeError(address)
-    message = f"request to {address} failed: {error.code}: {error.detail}"
+    message = f"request to {address} failed ({error.code}): {error.detail}"
     if error.code in _QUORUM_ERRORS:
         from tui.keys import PROGRAM
 

@@ -114,7 +114,7 @@ def test_removed_node_is_informational() -> None:
 def test_table_has_a_row_per_node_and_per_room() -> None:
     said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
     assert rooms_text(said) == [
-        "3 rooms on 2 nodes, each has exactly one instance.",
+        "3 rooms on 2 nodes, each with exactly one instance.",
         "node  rooms  serving  starting  moving  failed  queued  longest  bytes",
         "n2    2      2        0         0       0       6       5        200",
         "n10   1      1        0         0       0       2       2        100",

@@ -222,7 +222,7 @@ def _format_summary(
     if room_count and not parts:
         scope = " on the reachable nodes" if listing.unasked else ""
         parts.append(
-            ("each has exactly one instance" if room_count > 1 else "it has exactly one instance")
+            ("each with exactly one instance" if room_count > 1 else "with exactly one instance")
             + scope
         )
     parts += _describe_missing_nodes(listing)

@@ -1,0 +1,76 @@
+"""The live scenario of each concept page shows what the page says that it shows."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cluster import facts
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import Play, Replay
+from cluster.sim.interactive.links import parse_link
+from cluster.sim.interactive.session import WatchSession
+from cluster.values.members import ALIVE, DEAD, SUSPECT
+from talk.site.manual import SCENARIO
+from tui.names import SCREEN_TITLES
+
+pytestmark = pytest.mark.slow
+
+CONCEPTS = Path(__file__).parents[2] / "docs" / "concepts"
+
+
+def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
+    """Play a page's scenario for five more seconds after its last action, or up to `until_s` after its
+    first action. Return the node and the payload of each fact of this kind since the first action.
+    """
+    (text,) = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
+    link, session = parse_link(text), WatchSession()
+    assert link.tab in ("", *SCREEN_TITLES)
+    first, last = link.actions[0][0], link.actions[-1][0]
+    play = Play(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
+    session.handle_command(Replay(link.setup, link.actions, link.shown_from))
+    reported: list[facts.Fact] = []
+    while True:
+        response = session.handle_command(play)
+        reported += response.facts
+        if not response.behind:
+            break
+    return [(f.node, f.payload) for f in reported if f.at >= first and isinstance(f.payload, kind)]
+
+
+def test_paused_node_is_declared_dead_and_returns_with_a_higher_incarnation() -> None:
+    changes = run("membership", facts.MemberChanged)
+    claims = [each.claim for node, each in changes if node == "n1" and each.claim.name == "n3"]
+    assert [claim.state for claim in claims] == [SUSPECT, DEAD, ALIVE]
+    assert claims[-1].incarnation > claims[0].incarnation
+
+
+def test_sixth_node_takes_over_partitions() -> None:
+    change = [each for node, each in run("partitioning", facts.RingChanged) if node == "n1"][-1]
+    assert "n6" in change.ring.members
+    assert change.lost > 0
+
+
+def test_hints_are_delivered() -> None:
+    assert run("replication", facts.HintsDelivered)
+
+
+def test_key_gets_two_siblings() -> None:
+    assert ("cart", 2) in {
+        (each.key, each.count) for _, each in run("conflicts", facts.SiblingsKept)
+    }
+
+
+def test_rooms_restart_on_other_nodes() -> None:
+    nodes = {node for node, _ in run("rooms", facts.RoomStarted)}
+    assert nodes
+    assert "n3" not in nodes
+
+
+@pytest.mark.parametrize("page", ["majority", "architectures"])
+def test_larger_side_chooses_its_own_master(page: str) -> None:
+    masters = {each.master for _, each in run(page, facts.MasterChosen, until_s=9)}
+    assert masters & {"n3", "n4", "n5"}
+    assert "n2" not in masters
