@@ -81,7 +81,7 @@ async def test_split_holds_lookups_except_those_of_observers(link: Link) -> None
     assert int.from_bytes((await direct[0].read())[2:4]) == link.b[1].get_extra_info("sockname")[1]
     assert await is_silent(held[0])
     await link.network.heal()
-    assert (await held[0].read()).startswith(b"w\0")
+    assert await held[0].read() == b"w\1", "the node must try again"
     held[1].close()
     direct[1].close()
 

@@ -16,7 +16,7 @@ from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
 from functools import partial
-from itertools import count
+from itertools import count, starmap
 from typing import Final, NamedTuple
 
 from cluster.lab.beam.options import LOOPBACK
@@ -74,14 +74,14 @@ class BeamNetwork(LabLinks):
     async def _heal_faults_of_other_clients(self) -> bool:
         return False
 
-    async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
-        def is_open() -> bool:
-            one_way = self._cuts.one_way_targets_of(sender)
-            return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
+    def _is_open(self, sender: NodeId, receiver: NodeId) -> bool:
+        one_way = self._cuts.one_way_targets_of(sender)
+        return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
 
-        if not is_open():
+    async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
+        if not self._is_open(sender, receiver):
             async with self._faults_changed:
-                await self._faults_changed.wait_for(is_open)
+                await self._faults_changed.wait_for(partial(self._is_open, sender, receiver))
 
     async def _listen(self, key: object, handle: _Handler) -> int:
         async def serve(reader: StreamReader, writer: StreamWriter) -> None:
@@ -123,14 +123,18 @@ class BeamNetwork(LabLinks):
             writer.write(self._ports[node].to_bytes(4) + b"".join(lines))
 
     async def _look_up(self, node: NodeId | None, name: bytes, reader: StreamReader) -> bytes:
-        """Return the response to a lookup. Across a cut, wait for a heal or for the node to give up."""
+        """Return the response to a lookup.
+
+        Across a cut, there is no response until the heal, and the lookup then fails. The messages
+        that were queued for this attempt are dropped, as they are when an attempt times out.
+        """
         entry = self._registered.get(name)
         if entry is None or node is None:
             return FOUND + entry.port.to_bytes(2) + entry.details if entry else NOT_FOUND
-        links = asyncio.gather(
-            self._wait_for_link(node, entry.node), self._wait_for_link(entry.node, node)
-        )
-        await _first_of(links, reader.read(1))
+        link = ((node, entry.node), (entry.node, node))
+        if not all(starmap(self._is_open, link)):
+            await _first_of(asyncio.gather(*starmap(self._wait_for_link, link)), reader.read(1))
+            return NOT_FOUND
         port = await self._listen((node, name), partial(self._serve_proxy, node, name))
         return FOUND + port.to_bytes(2) + entry.details
 

@@ -43,6 +43,8 @@ class BeamOptions(Struct, frozen=True):
     def node_name(self, number: int) -> NodeId:
         """Return the full name of a node, given its number from 1."""
         name = self.names[number - 1] if number <= len(self.names) else f"n{number}"
+        while number > len(self.names) and {name, f"{name}@{self.host}"} & {*self.names}:
+            name += "_"
         return NodeId(name if "@" in name else f"{name}@{self.host}")
 
     def check_names(self) -> None:

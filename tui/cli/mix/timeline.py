@@ -88,7 +88,8 @@ class Timeline:
         self._polled_at = poll.at
         self._compare_processes(poll)
         self._compare_alarms(now)
-        is_unknown = poll.silent or poll.named_processes is None or not self.view.nodes
+        members = poll.evidence.members if poll.evidence else ()  # This omits nodes that have left.
+        is_unknown = poll.named_processes is None or not poll.silent.keys().isdisjoint(members)
         is_duplicated = any(len(hosts) > 1 for hosts in self._hosts.values())
         is_pending = any(finding.alarm for finding in poll.pending)
         if is_unknown or is_duplicated or is_pending or self.alarms or self.missing:
