@@ -330,7 +330,7 @@ def describe_network_split(
                 0,
                 statement("split-service", short, subcode="no-quorum", nodes=unable, detail=detail),
             )
-    return [*statements, statement("no-arbiter", "The cluster has no master to choose a side")]
+    return [*statements, statement("no-arbiter", "No node acts as master")]
 
 
 def _first_split_incident(
