@@ -166,7 +166,7 @@ class ManualRequests:
         if number not in self._open:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
-        self._calls.pop(number).finish(response)
+        self._calls.pop(number).finish(response, write_sent=self._open[number])
         self._results.append(RequestResult(number, response, self._open.pop(number)))
         self._world.after(LINGER_US, lambda: self._stop_tracking(number))
 

@@ -34,32 +34,39 @@ def explain(action: str, events: StepEvents, otherwise: str) -> str:
     if nothing happened.
     """
     timers = (f'the timer "{label}" fired meanwhile' for label in events.timers)
-    clauses = [*_losses(events), *timers, *_node_actions(events), *events.results] or [otherwise]
-    effects = _join(list(filter(None, clauses)), ", and ")
+    clauses = [*_closed_connections(events), *timers, *_node_actions(events)]
+    clauses = [*clauses, *_other_losses(events), *events.results] or [otherwise]
+    effects = "; ".join(clauses) if len(clauses) > 2 else ", and ".join(clauses)
     return f"You {action}{'; ' * bool(effects)}{effects}."
 
 
-def _losses(events: StepEvents) -> Iterable[str]:
+def _closed_connections(events: StepEvents) -> Iterable[str]:
     for flight in events.ended:
-        if flight.fate == "dropped" and flight in events.sent:
-            yield f"{flight.name} was dropped as you chose"
         if flight.fate == "dropped" and flight.on_loss is not None:
             yield "the client's connection closed"
-    lost = [flight for flight in events.ended if flight.fate == "lost"]
     for timed_out, how in ((False, "closed"), (True, "timed out")):
         closures = [closure for closure in events.closures if closure.timed_out == timed_out]
         links = {frozenset(closure.nodes): "-".join(closure.nodes) for closure in closures}
-        on_them = [
-            f for f in lost if f.shares_connection and frozenset((f.sender, f.receiver)) in links
-        ]
-        lost = [flight for flight in lost if flight not in on_them]
+        lost = [f for f in events.ended if f.fate == "lost" and _was_on(f, closures)]
         noticed = _join(sorted({name for closure in closures for name in closure.noticed_by}))
         if links:
             subject = f"the {_join([*links.values()])} connection{'s' * (len(links) > 1)}"
-            loss = f" and lost {_count(on_them)}" if on_them else ""
+            loss = f" and lost {_count(lost)}" if lost else ""
             yield f"{subject} {how}{loss}{f', which {noticed} noticed' * bool(noticed)}"
-    if followed := [flight for flight in lost if flight.followed]:
-        yield f"{_count(followed)} {'were' if followed[1:] else 'was'} lost with a stopped node"
+
+
+def _other_losses(events: StepEvents) -> Iterable[str]:
+    for flight in events.sent:
+        if flight.fate == "dropped":
+            yield f"{flight.name} was dropped as you chose"
+    followed = (f for f in events.ended if f.fate == "lost" and f.followed)
+    if lost := [flight for flight in followed if not _was_on(flight, events.closures)]:
+        yield f"{_count(lost)} {'were' if lost[1:] else 'was'} lost because a node is down"
+
+
+def _was_on(flight: Flight, closures: list[Closure]) -> bool:
+    ends = {flight.sender, flight.receiver}
+    return flight.shares_connection and any(ends == set(closure.nodes) for closure in closures)
 
 
 def _count(flights: list[Flight]) -> str:
@@ -88,5 +95,5 @@ def _node_actions(events: StepEvents) -> Iterable[str]:
     return [f"{_join(names)} {phrase}" for phrase, names in nodes.items()]
 
 
-def _join(items: list[str], last: str = " and ") -> str:
-    return last.join(filter(None, (", ".join(items[:-1]), *items[-1:])))
+def _join(items: list[str]) -> str:
+    return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))

@@ -36,13 +36,14 @@ class Call(Struct, eq=False):
     result: str = ""
     """What the client learned, as the rest of a sentence. Empty while the client waits."""
 
-    def finish(self, response: object) -> None:
+    def finish(self, response: object, *, write_sent: bool) -> None:
+        """Record the result. Without a response, a write that was sent might have been applied."""
         if isinstance(response, ReadResponse):
             self.result = f"returned {summarize(response)}"
         elif isinstance(response, WriteResponse) and response.outcome == "ok":
             self.result = "succeeded"
-        elif response is None and self.reads:
-            self.result = "got no response"
+        elif response is None and not write_sent:
+            self.result = "failed without a response"
         elif response is None or isinstance(response, WriteResponse):
             self.result = "ended with an unknown outcome"
         else:

@@ -24,6 +24,8 @@ from msgspec import Struct
 
 _VALUES = (str, bytes, int, float, type(None), type, Enum, ModuleType, CodeType, type(cache(len)))
 """The types whose instances aren't saved. The entries of a function cache can't be restored safely."""
+_BUFFERS: Any = (array, bytearray)
+_COLLECTIONS: Any = (list, deque, set)
 _UNSET = object()
 
 
@@ -50,10 +52,10 @@ class Snapshot:
         if isinstance(item, dict):
             keep(partial(_refill_dict, item, dict(item)))
             return item.values()
-        if isinstance(item, array | bytearray):
+        if isinstance(item, _BUFFERS):
             keep(partial(item.__setitem__, slice(None), item[:]))
             return ()
-        if isinstance(item, list | deque | set):
+        if isinstance(item, _COLLECTIONS):
             keep(partial(_refill, item, list(item)))
             return item
         if isinstance(item, Random):
@@ -80,7 +82,7 @@ def _attribute_names(kind: type) -> tuple[str, ...]:
         return ("cell_contents",)
     tables = ("__slots__", "__struct_fields__", "__mypyc_attrs__")
     found = (getattr(base, table, ()) for base in kind.__mro__ for table in tables)
-    return tuple({name for names in found if isinstance(names, tuple | list) for name in names})
+    return tuple({name for names in found if isinstance(names, Iterable) for name in names})
 
 
 def _read(item: object, name: str) -> object:
