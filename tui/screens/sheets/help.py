@@ -60,6 +60,11 @@ _ABOUT_STEP_MODE: Final = (
     "it. The left and right arrows select a node, and g lists the background messages. Backspace undoes a "
     "step, and space leaves step mode."
 )
+_REPLACED_IN_STEP_MODE: Final[tuple[Action, ...]] = (
+    "next_node", "previous_node", "left", "right", "node", "gossip", "freeze", "older", "newer", "zoom",
+    "turn", "only",
+)  # fmt: skip
+"""The shortcuts of the Messages tab that have another effect, or none, in step mode."""
 FIRST: Final[tuple[Action, ...]] = (
     "next_node", "node", "write", "kill", "start", "undo", "replay", "explain", "freeze", "back",
 )  # fmt: skip
@@ -98,6 +103,7 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         bool(key.help)
         and screen in key.screens
         and key.action not in TAB_DIGITS
+        and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
         and (controls_simulation(scene) or not key.simulated)
         and (key.remote or not scene.is_browser_viewer)
         and (scene.can_inject_faults or not key.fault)
