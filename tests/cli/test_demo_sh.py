@@ -302,6 +302,15 @@ def test_only_the_first_section_of_the_lock_is_needed_to_run(checkout: Checkout)
     assert "pytest==" not in wanted
 
 
+def test_only_the_site_command_installs_the_generator_of_the_manual(checkout: Checkout) -> None:
+    wanted = checkout.venv / "wanted.txt"
+    checkout.run("--version")
+    assert "zensical==" not in wanted.read_text()
+    checkout.run("site", "--help")
+    assert "zensical==" in wanted.read_text()
+    assert "pytest==" not in wanted.read_text()
+
+
 def test_missing_python_gives_a_one_line_error(tmp_path: Path) -> None:
     ran = Checkout(tmp_path).run()
     assert ran.returncode == 1
