@@ -196,6 +196,8 @@ class Drill(System):
         super().repair(faults)
         try:
             in_parallel(self._await_boot, self.rig.nodes)
+            if exited := sorted({*self.rig.nodes} - {*self.rig.running()}):
+                raise BeyondRepairError(f"the brokers {exited} exit when they start")
             until(self.is_whole, "the brokers", 45)
         except RigError as error:
             raise BeyondRepairError(

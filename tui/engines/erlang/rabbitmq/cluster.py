@@ -19,6 +19,8 @@ class Availability(NamedTuple):
     replicas: ReplicaSet
     usable: frozenset[NodeId]
     needed: int
+    stopped: frozenset[NodeId] = frozenset()
+    """The running brokers whose replica has stopped."""
 
     @property
     def spare(self) -> int:
@@ -95,8 +97,14 @@ class BrokerCluster:
             for name in replicas.members & self.brokers.keys()
             if (impairment := self.brokers[name].impaired.get(replicas.raft_name))
         }
+        if replicas.kind == "stream":
+            # The other replicas of a stream stop while it has no writer, and return with it.
+            has_writer = replicas.leader in peers and replicas.leader not in impaired
+            impaired = {n: why for n, why in impaired.items() if has_writer or n == replicas.leader}
         voters = sum(impaired.get(n) not in ("joining", "non-voting") for n in replicas.members)
         usable = (replicas.members & peers).difference(impaired if replicas.is_live else peers)
         if usable:  # Electing replicas count, unless no replica has a leader.
             usable |= {name for name, why in impaired.items() if why == "electing"} & peers
-        return Availability(replicas, usable, voters // 2 + 1 if replicas.needs_majority else 1)
+        needed = voters // 2 + 1 if replicas.needs_majority else 1
+        stopped = frozenset(name for name, why in impaired.items() if why == "stopped")
+        return Availability(replicas, usable, needed, stopped)

@@ -12,11 +12,10 @@ from collections.abc import Iterator
 
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
-from tui.engines.erlang.rabbitmq.cluster import BrokerCluster
+from tui.engines.erlang.rabbitmq.cluster import Availability, BrokerCluster
 from tui.engines.erlang.rabbitmq.evidence import format_replica_sets
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.reader import FILE_ALARM
-from tui.engines.erlang.rabbitmq.state import ReplicaSet
 from tui.engines.erlang.replies import Answers
 from tui.engines.findings import connected_components
 from tui.view.format import joined, listed, with_verb
@@ -124,23 +123,23 @@ def _find_paused_brokers(cluster: BrokerCluster) -> Iterator[Finding]:
 
 def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
     """Report the queues and Raft groups for which no broker reaches enough replicas."""
-    groups: dict[str, list[ReplicaSet]] = {}
-    for replicas in (each.replicas for each in cluster.availability if each.spare < 0):
-        subcode = "no-queue-majority" if replicas.needs_majority else "queue-down"
-        groups.setdefault(subcode if replicas.name else "no-metadata-majority", []).append(replicas)
+    groups: dict[str, list[Availability]] = {}
+    for each in (each for each in cluster.availability if each.spare < 0):
+        subcode = "no-queue-majority" if each.replicas.needs_majority else "queue-down"
+        groups.setdefault(subcode if each.replicas.name else "no-metadata-majority", []).append(
+            each
+        )
     online = frozenset[NodeId]().union(*map(cluster.serving_peers, cluster.serving))
-    for subcode, sets in sorted(groups.items(), key=lambda group: not group[1][0].name):
+    for subcode, group in sorted(groups.items(), key=lambda item: not item[1][0].replicas.name):
+        sets = [each.replicas for each in group]
         members = frozenset(name for replicas in sets for name in replicas.members)
         offline = sorted(members - online)
         # A replica that is only waiting for an election is a victim, so it isn't named.
         stopped = [
             name
-            for name, broker in cluster.brokers.items()
-            if any(
-                broker.impaired.get(s.raft_name) == "stopped"
-                or (not s.is_live and name == s.leader)
-                for s in sets
-            )
+            for name in cluster.brokers
+            if any(name in each.stopped for each in group)
+            or any(not replicas.is_live and name == replicas.leader for replicas in sets)
         ]
         drained = [name for name in stopped if cluster.brokers[name].in_maintenance]
         nodes = offline or stopped
@@ -167,13 +166,13 @@ def _find_unavailable_replica_sets(cluster: BrokerCluster) -> Iterator[Finding]:
 
 
 def _find_stopped_replicas(cluster: BrokerCluster) -> Iterator[Finding]:
-    """Report Raft replicas that don't run on a running broker. Maintenance mode stops them on purpose."""
+    """Report replicas that don't run on a running broker. Maintenance mode stops them on purpose."""
     for name in cluster.serving:
         broker = cluster.brokers[name]
         stopped = [
             each.replicas
             for each in cluster.availability
-            if each.spare >= 0 and broker.impaired.get(each.replicas.raft_name) == "stopped"
+            if each.spare >= 0 and name in each.stopped
         ]
         if broker.impaired.get(KHEPRI) == "stopped":
             yield Finding(

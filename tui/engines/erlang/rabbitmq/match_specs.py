@@ -36,6 +36,14 @@ _CLASSIC: Final[Term] = [
         [((_NAME, _PROCESS, _MIRRORS, _SYNCHRONIZED, _STATE),)],
     )
 ]
+_STREAM_IDS: Final[Term] = [
+    (
+        _ROW,
+        [(Atom("=:="), _TYPE, Atom("rabbit_stream_queue"))],
+        [((_NAME, (Atom("map_get"), Atom("name"), _TYPE_STATE)),)],
+    )
+]
+"""A match specification that returns each stream's name, and the ID of its replicas' processes."""
 
 
 def _select_queues(table: str, specification: Term) -> tuple[Term, ...]:
@@ -52,6 +60,12 @@ KHEPRI_QUEUES: Final = (
     _select_queues("rabbit_khepri_queue", _REPLICATED),
     _select_queues("rabbit_khepri_queue", _CLASSIC),
 )
+MNESIA_STREAMS: Final = _select_queues("rabbit_durable_queue", _STREAM_IDS)
+KHEPRI_STREAMS: Final = _select_queues("rabbit_khepri_queue", _STREAM_IDS)
+STREAM_PROCESSES: Final = (Atom("osiris_server_sup"), Atom("which_children"), 1_000)
+"""Arguments of `gen_server:call` that list the local stream replicas. Unlike `which_children/1`, the
+call has a timeout, because the supervisor can be waiting for another broker.
+"""
 REPLICAS_MAX: Final = 2 * QUEUES_MAX
 RAFT_PROCESSES: Final[tuple[Term, ...]] = (Atom("ra_state"), [(_ROW, [], [_ROW])], REPLICAS_MAX)
 RAFT_GROUPS: Final[tuple[Term, ...]] = (

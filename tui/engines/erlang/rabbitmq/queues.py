@@ -8,7 +8,7 @@ from cluster.values.members import NOBODY, NodeId
 from tui.engines.erlang.dist.terms import Atom, Map, Pid, Term
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
 from tui.engines.erlang.rabbitmq.state import Impairment, ReplicaSet
-from tui.engines.erlang.replies import as_pids, node_names
+from tui.engines.erlang.replies import as_pids, charlist_to_str, node_names
 
 _RAFT_STATES: Final[dict[Term, Impairment | None]] = {
     Atom("leader"): None,
@@ -29,9 +29,7 @@ def parse_queue(row: object) -> ReplicaSet | None:
             return None
     if queue is None or not queue.members:
         return None
-    return queue._replace(
-        virtual_host=host.decode(errors="replace"), name=name.decode(errors="replace")
-    )
+    return queue._replace(virtual_host=_text(host), name=_text(name))
 
 
 def _parse_replicas(fields: object) -> ReplicaSet | None:
@@ -54,6 +52,30 @@ def _parse_replicas(fields: object) -> ReplicaSet | None:
 def _members(nodes: Term) -> frozenset[NodeId]:
     """Parse a list of nodes, or the map from node to UID that RabbitMQ 4.3 stores."""
     return node_names([node for node, _ in nodes.pairs] if isinstance(nodes, Map) else nodes)
+
+
+def parse_stream_id(row: object) -> tuple[tuple[str, str], str] | None:
+    """Return a stream's virtual host and name, and its ID. Return None if the row is unknown."""
+    match row:
+        case (("resource", bytes(host), "queue", bytes(name)), (bytes() | list()) as stream_id):
+            return (_text(host), _text(name)), _text(stream_id)
+        case _:
+            return None
+
+
+def parse_stream_process(child: object) -> str | None:
+    """Return the stream ID of a supervisor's child, an empty string if the child doesn't run, or
+    None if its form is unknown.
+    """
+    match child:
+        case ((bytes() | list()) as stream_id, process, _, _):
+            return _text(stream_id) if isinstance(process, Pid) else ""
+        case _:
+            return None
+
+
+def _text(term: bytes | list[Term]) -> str:
+    return term.decode(errors="replace") if isinstance(term, bytes) else charlist_to_str(term)
 
 
 def parse_raft_group(row: object) -> ReplicaSet | None:

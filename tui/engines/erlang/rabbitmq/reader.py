@@ -15,7 +15,13 @@ from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
 from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
-from tui.engines.erlang.rabbitmq.queues import parse_queue, parse_raft_group, parse_raft_process
+from tui.engines.erlang.rabbitmq.queues import (
+    parse_queue,
+    parse_raft_group,
+    parse_raft_process,
+    parse_stream_id,
+    parse_stream_process,
+)
 from tui.engines.erlang.rabbitmq.state import Alarm, Broker, Impairment, Phase, ReplicaSet, Store
 from tui.engines.erlang.readers.stopped_applications import Ask
 from tui.engines.erlang.replies import (
@@ -43,6 +49,7 @@ _PARTITION_HANDLINGS: Final = ("ignore", "autoheal", "pause_minority", "pause_if
 _UNKNOWN: Final = "the response is missing or has an unknown form"
 _QUEUES: Final = "RabbitMQ's queues"
 _REPLICAS: Final = "RabbitMQ's Raft replicas"
+_STREAMS: Final = "RabbitMQ's stream replicas"
 _Row = TypeVar("_Row")
 
 
@@ -128,11 +135,14 @@ class _BrokerReader:
         if not any(queue.kind == "stream" for queue in queues):
             groups.pop("stream coordinator", None)
         replica_sets = frozenset((*queues, *groups.values()))
-        local = {each.raft_name for each in replica_sets if self._node in each.members} - {""}
+        local = [each for each in replica_sets if self._node in each.members and each.raft_name]
+        streams = {each.raft_name for each in local if each.kind == "stream"}
+        raft_names = {each.raft_name for each in local} - streams
         # A Khepri process that has crashed, as on a full disk, leaves no row in the leaderboard.
         impaired = await self._read_impaired(
-            local | ({KHEPRI} if broker.store == "khepri" else set())
+            raft_names | ({KHEPRI} if broker.store == "khepri" else set())
         )
+        impaired |= await self._read_stopped_streams(streams) if streams else {}
         return await self._with_service(
             broker._replace(replica_sets=replica_sets, impaired=impaired)
         )
@@ -180,7 +190,19 @@ class _BrokerReader:
             self._require(_QUEUES, len(rows or ()) <= match_specs.QUEUES_MAX, limit)
             for queue in self._parse_rows(_QUEUES, rows, parse_queue):
                 queues[queue.virtual_host, queue.name] = queue
+        if any(queue.kind == "stream" for queue in queues.values()):
+            selection = match_specs.MNESIA_STREAMS if uses_mnesia else match_specs.KHEPRI_STREAMS
+            (response,) = await self._call([RemoteCall("ets", "select", selection)])
+            ids = self._parse_rows(_STREAMS, parse_ets_select_rows(response), parse_stream_id)
+            queues |= {
+                key: queues[key]._replace(raft_name=id_) for key, id_ in ids if key in queues
+            }
         return list(queues.values())
+
+    async def _read_stopped_streams(self, ids: set[str]) -> dict[str, Impairment]:
+        call = RemoteCall("gen_server", "call", match_specs.STREAM_PROCESSES)
+        running = self._parse_rows(_STREAMS, (await self._call([call]))[0], parse_stream_process)
+        return {} if _STREAMS in self.skipped else dict.fromkeys(ids.difference(running), "stopped")
 
     async def _read_impaired(self, raft_names: set[str]) -> dict[str, Impairment]:
         (response,) = await self._call([RemoteCall("ets", "select", match_specs.RAFT_PROCESSES)])

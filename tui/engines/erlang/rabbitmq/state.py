@@ -35,7 +35,7 @@ class ReplicaSet(NamedTuple):
     """The nodes that have a replica. Mirrors that aren't synchronized are excluded."""
     leader: NodeId = NOBODY
     raft_name: str = ""
-    """The name of the Raft process on each member. Empty for streams and classic queues."""
+    """The name of the Raft or stream process on each member. Empty for classic queues."""
     virtual_host: str = ""
     name: str = ""
     is_live: bool = True
@@ -57,7 +57,7 @@ class Broker(NamedTuple):
     alarms: frozenset[Alarm] = frozenset()
     replica_sets: frozenset[ReplicaSet] = frozenset()
     impaired: Mapping[str, Impairment] = {}
-    """The local Raft replicas that aren't usable, by `ReplicaSet.raft_name`."""
+    """The local Raft and stream replicas that aren't usable, by `ReplicaSet.raft_name`."""
     in_maintenance: bool = False
     store: Store | None = None
     preferred_nodes: frozenset[NodeId] = frozenset()

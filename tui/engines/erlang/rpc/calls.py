@@ -212,6 +212,7 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
     # For libcluster's supervisor, this lists topologies and strategies without their configuration.
     ("supervisor", "which_children", 1): ANYTHING,
     ("supervisor", "count_children", 1): ANYTHING,
+    ("gen_server", "call", 3): (rabbitmq.STREAM_PROCESSES,),
     # In Horde 0.10, the first call returns part of the server's state, and the second queries only
     # the node-local supervisor.
     ("Elixir.Horde.Cluster", "members", 1): ANYTHING,
@@ -239,6 +240,8 @@ ALLOWED: Final[dict[tuple[str, str, int], tuple[Arguments, ...] | None]] = {
         *rabbitmq.MNESIA_QUEUES,
         *rabbitmq.KHEPRI_QUEUES,
         rabbitmq.RAFT_PROCESSES,
+        rabbitmq.MNESIA_STREAMS,
+        rabbitmq.KHEPRI_STREAMS,
     ),
     # These calls go only to a RabbitMQ broker, and only the maintenance check can contact a peer.
     ("rabbit", "is_running", 0): ANYTHING,

@@ -176,6 +176,18 @@ async def test_replicas_that_stopped_on_running_brokers_are_reported():
     assert summary(answers) == [("no-queue-majority", MQ2, MQ3)]
 
 
+@pytest.mark.parametrize("state", ["healthy", "khepri_healthy"])
+async def test_stream_replica_that_stopped_is_reported_unless_it_waits_for_the_writer(state):
+    answers = await replay(state)
+    (writer,) = {s.leader for s in answers[MQ1].broker.replica_sets if s.kind == "stream"}
+    other = min({*NAMES} - {writer})
+    answers[other], _ = await replay_with(state, other, "gen_server:call", [])
+    assert summary(answers) == [("replica-stopped", other)]
+    assert other not in requirements(answers)["stream `events`"]
+    answers[writer], _ = await replay_with(state, writer, "gen_server:call", [])
+    assert summary(answers) == [("replica-stopped", writer)]
+
+
 async def test_replica_that_waits_for_drained_brokers_is_not_blamed():
     answers = await replay("khepri_healthy")
     answers[MQ1] = with_broker(answers[MQ1], impaired={RAFT_NAME: "electing"})
