@@ -69,6 +69,7 @@ class Drill(System):
         """Form the cluster once, and afterwards restore its disks, which saves two restarts."""
         if not _BACKUP.exists():
             self._form_cluster()
+            sleep(6)  # Ra saves the names and the state of its servers up to 5 seconds late.
             for node in self.rig.nodes:
                 self.rig.pause(node)
             for node in self.rig.nodes:

@@ -31,7 +31,7 @@ def broker_evidence(cluster: BrokerCluster) -> Evidence:
     requirement share one entry.
     """
     groups: dict[Requirement, list[ReplicaSet]] = {}
-    for replicas, usable, needed in cluster.availability:
+    for replicas, usable, needed, _ in cluster.availability:
         kind: RequirementKind = "data" if replicas.name else "quorum"
         leader = replicas.leader if replicas.leader in usable and len(usable) > 1 else NOBODY
         key = Requirement(kind, replicas.kind, tuple(sorted(usable)), needed, leader=leader)
