@@ -14,7 +14,7 @@ from typing import Final, TypeVar
 from cluster.values.members import NodeId
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.rabbitmq import match_specs
-from tui.engines.erlang.rabbitmq.match_specs import KHEPRI
+from tui.engines.erlang.rabbitmq.match_specs import KHEPRI, STREAM_COORDINATOR
 from tui.engines.erlang.rabbitmq.queues import (
     parse_queue,
     parse_raft_group,
@@ -132,16 +132,17 @@ class _BrokerReader:
             return broker
         self._require("the members of the RabbitMQ cluster", broker.members)
         queues = await self._read_queues(broker.store)
-        if not any(queue.kind == "stream" for queue in queues):
+        has_streams = any(queue.kind == "stream" for queue in queues)
+        if not has_streams:
             groups.pop("stream coordinator", None)
         replica_sets = frozenset((*queues, *groups.values()))
         local = [each for each in replica_sets if self._node in each.members and each.raft_name]
         streams = {each.raft_name for each in local if each.kind == "stream"}
         raft_names = {each.raft_name for each in local} - streams
-        # A Khepri process that has crashed, as on a full disk, leaves no row in the leaderboard.
-        impaired = await self._read_impaired(
-            raft_names | ({KHEPRI} if broker.store == "khepri" else set())
-        )
+        # A process that has crashed or lost its files leaves no row in the local leaderboard.
+        raft_names |= {KHEPRI} if broker.store == "khepri" else set()
+        raft_names |= {STREAM_COORDINATOR} if has_streams else set()
+        impaired = await self._read_impaired(raft_names)
         impaired |= await self._read_stopped_streams(streams) if streams else {}
         return await self._with_service(
             broker._replace(replica_sets=replica_sets, impaired=impaired)

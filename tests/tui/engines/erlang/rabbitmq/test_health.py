@@ -208,6 +208,17 @@ async def test_broker_whose_metadata_store_has_crashed_is_reported():
     assert requirements(answers)["the metadata store"] == (2, MQ1, MQ3)
 
 
+async def test_broker_that_came_back_without_its_stream_coordinator_is_reported():
+    responses = load("healthy")[MQ2]
+    emptied = {"ets:select(ra_leaderboard": [], RAFT: rows((RAFT_NAME, Atom("follower")))}
+    for prefix, response in emptied.items():
+        responses |= {c: encode_term(response).hex() for c in responses if c.startswith(prefix)}
+    answers = await replay("healthy")
+    answers[MQ2], _ = await replay_node(MQ2, responses)
+    assert summary(answers) == [("replica-stopped", MQ2)]
+    assert requirements(answers)["the stream coordinator"] == (2, MQ1, MQ3)
+
+
 async def test_broker_that_has_not_joined_the_cluster_is_reported():
     answers = await replay("healthy")
     lone = frozenset(["mq4@localhost"])
