@@ -107,4 +107,6 @@ class BrokerCluster:
             usable |= {name for name, why in impaired.items() if why == "electing"} & peers
         needed = voters // 2 + 1 if replicas.needs_majority else 1
         stopped = frozenset(name for name, why in impaired.items() if why == "stopped")
+        if replicas.kind == "stream":  # A broken link stops a replica, and has its own finding.
+            stopped = frozenset(name for name in stopped if peers <= self.serving_peers(name))
         return Availability(replicas, usable, needed, stopped)

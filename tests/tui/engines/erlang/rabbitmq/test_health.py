@@ -184,6 +184,8 @@ async def test_stream_replica_that_stopped_is_reported_unless_it_waits_for_the_w
     answers[other], _ = await replay_with(state, other, "gen_server:call", [])
     assert summary(answers) == [("replica-stopped", other)]
     assert other not in requirements(answers)["stream `events`"]
+    cut = answers[other]._replace(connected=answers[other].connected - {writer})
+    assert ("replica-stopped", other) not in summary(answers | {other: cut})
     answers[writer], _ = await replay_with(state, writer, "gen_server:call", [])
     assert summary(answers) == [("replica-stopped", writer)]
 
