@@ -50,7 +50,10 @@ CHANGING = {
 
 
 def test_allowlist_contains_no_mutating_call() -> None:
-    assert not {function for _, function, _ in ALLOWED} & CHANGING
+    # This is the request of `supervisor:which_children/1` with a timeout. All arguments are fixed.
+    listing = "gen_server", "call", 3
+    assert ALLOWED[listing] == (("osiris_server_sup", "which_children", 1_000),)
+    assert not {function for _, function, _ in ALLOWED.keys() - {listing}} & CHANGING
     questions = [q for q in vars(asking).values() if isinstance(q, RemoteCall)]
     assert len(questions) >= 10
     assert all(is_call_allowed(question) for question in questions)

@@ -161,7 +161,7 @@ async def test_classic_queue_is_unavailable_without_its_broker_but_a_mirrored_qu
 
 async def test_crashed_classic_queue_is_reported():
     responses = load("khepri_healthy")[MQ1]
-    classic = [call for call in responses if call.startswith(QUEUES)][-1]
+    classic = [call for call in responses if call.startswith(QUEUES)][1]
     response = rows((ORDERS, Pid(Atom(MQ1), 1, 0, 1), [], [], Atom("crashed")))
     answers = await replay("khepri_healthy")
     answers[MQ1], _ = await replay_node(MQ1, responses | {classic: encode_term(response).hex()})
