@@ -24,6 +24,7 @@ from cluster.lab.beam.network import BeamNetwork
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.links import LabLinks
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
 from cluster.runtime.process import Ready, kill_child
 from cluster.values.faults import FaultOrder
@@ -74,7 +75,8 @@ class BeamLab(Lab):
         options.check_names()
         self.beam = options
         self.nodes = LabNodes(self.root, options.node_name)
-        self.links = self.network = BeamNetwork(self.nodes, facts, self._undo_stack)
+        self.network = BeamNetwork(self.nodes, facts, self._undo_stack)
+        self.links: LabLinks = self.network
         self.cookie_file = self.root / ".erlang.cookie"
         self.ports: dict[NodeId, int] = {}
         """The value of `PORT` for each node."""

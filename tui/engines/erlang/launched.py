@@ -32,7 +32,7 @@ class LaunchedAdapter(ErlangAdapter):
         # A node that is being added counts once it runs, and a node that has left doesn't count.
         known = [n for n in started if n.process is not None or n.name in self._members.named]
         names = [node.name for node in known if not node.left]
-        self._members.set_named(names or list(self._members.named))
+        self._members.set_named(names or self._members.named, (n.name for n in started if n.left))
         for node in known:
             member = self._members.nodes.get(node.name)
             if member and node.process is not None and member.boot.is_awaiting_boot:

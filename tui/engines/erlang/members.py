@@ -35,11 +35,10 @@ class ClusterMembers:
         probe.
         """
 
-    def set_named(self, names: list[NodeId]) -> None:
-        """Replace the listed nodes. A node that is no longer listed isn't missed when it stops."""
-        self._dismissed = self._dismissed.union(self.named).difference(names)
-        self.named = tuple(names)
-        self.nodes |= {n: ErlangNode(n, self._options) for n in names if n not in self.nodes}
+    def set_named(self, names: Iterable[NodeId], departed: Iterable[NodeId]) -> None:
+        """Replace the listed nodes. The nodes in `departed` were stopped on purpose."""
+        self.named, self._dismissed = tuple(names), frozenset(departed)
+        self.nodes |= {n: ErlangNode(n, self._options) for n in self.named if n not in self.nodes}
 
     def discover_new_nodes(self) -> bool:
         """Add newly discovered nodes to the members, and return whether there were any."""
