@@ -8,7 +8,7 @@ Each frame consists of a four-byte big-endian length, a type byte and a body. A 
 as its standard input closes, even during a simulation, so it never outlives its parent.
 
 A browser has no processes. Code that also runs there calls `start_worker`, and the browser sets
-`WORKER_FACTORY` to its own implementation of `Worker`.
+`WORKER_FACTORY` to its own implementation of `WorkerHandle`.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class WorkFailedError(Exception):
 # --- parent side -----------------------------------------------------------------------------------
 
 
-class Worker(Protocol[Request, Reply]):  # pyrefly: ignore[variance-mismatch]
+class WorkerHandle(Protocol[Request, Reply]):  # pyrefly: ignore[variance-mismatch]
     """The asynchronous interface of `WorkerProcess`."""
 
     async def request_async(
@@ -73,13 +73,13 @@ class Worker(Protocol[Request, Reply]):  # pyrefly: ignore[variance-mismatch]
     async def end(self) -> None: ...
 
 
-WORKER_FACTORY: Final = ContextVar[Callable[[str, type], Worker[Any, Any]]]("worker factory")
+WORKER_FACTORY: Final = ContextVar[Callable[[str, type], WorkerHandle[Any, Any]]]("worker factory")
 """The replacement for worker processes. It receives the function and the type of its reply."""
 
 
 def start_worker(
     function: str, reply: type[Reply], *, nice: int = 0, quiet: bool = False, cpu_seconds: int = 0
-) -> Worker[Any, Reply]:
+) -> WorkerHandle[Any, Reply]:
     """Start a worker of the kind that this platform has. `WorkerProcess` explains the arguments."""
     if (factory := WORKER_FACTORY.get(None)) is not None:
         return factory(function, reply)

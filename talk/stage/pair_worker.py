@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
 from cluster.sim.cluster import NotReachedError
-from cluster.sim.workers import Worker, WorkerDiedError, WorkFailedError, start_worker
+from cluster.sim.workers import WorkerDiedError, WorkerHandle, WorkFailedError, start_worker
 from talk.stage.backend import Progress, TalkBackendError
 
 WORK_S: Final = 120
@@ -47,7 +47,7 @@ class PairWorkers:
     def __init__(self, seed: int) -> None:
         self.seed = seed
         self._records: dict[str, PairRecord] = {}
-        self._running: set[Worker[ExperimentJob, PairRecord]] = set()
+        self._running: set[WorkerHandle[ExperimentJob, PairRecord]] = set()
         self._prefetch_tasks: dict[str, asyncio.Task[PairRecord]] = {}
         self._preloaded: dict[str, PairRecord] = {}
 
