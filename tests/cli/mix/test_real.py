@@ -66,8 +66,9 @@ def wait_until(condition: Callable[[], object]) -> None:
 
 
 def test_compile_error_is_shown_as_mix_printed_it(tmp_path: Path) -> None:
-    ran = run(write_project(tmp_path / "app", "no_such_function()"), "--check")
+    ran = run(write_project(tmp_path / "app", "no_such_function()"), "--check --json")
     assert ran.returncode == 1
+    assert json.loads(ran.stdout)["passed"] is False
     assert "undefined function no_such_function/0" in ran.stderr
     assert "lib/tiny.ex:7" in ran.stderr
 

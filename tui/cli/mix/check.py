@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -13,7 +14,7 @@ from cluster.lab.beam.options import OTP_TICK_S
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.plan import Step
+from tui.cli.mix.plan import BUSIEST, Step
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.mix.timeline import MissingProcess, Timeline, TimelineEvent, describe_alarm
 from tui.cli.output import say, show
@@ -53,6 +54,7 @@ class Check:
         self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
         self._as_json = as_json
         self._events: list[TimelineEvent] = []
+        self._busiest = BUSIEST
         self._timeline = Timeline(self._on_event, clock.now())
 
     async def watch(self) -> int:
@@ -93,14 +95,15 @@ class Check:
         if not await self._settles(max(self._timeout_s, SETTLE_TIMEOUT_S)):
             return "The cluster did not settle after its start, so no fault was injected."
         timeline.began, timeline.is_reporting = clock.now(), True
-        self._report_settled(timeline.began)
+        self._on_settled(timeline.began)
         for step in steps:
             await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
-            command = " ".join((step.order, *step.arguments))
+            arguments = [self._busiest if each == BUSIEST else each for each in step.arguments]
+            command = " ".join((step.order, *arguments))
             timeline.expect_current_processes(clock.now())
             timeline.report("fault", f"Fault: {command}", clock.now())
             try:
-                await self._session.lab.inject(step.order, *step.arguments)
+                await self._session.lab.inject(step.order, *arguments)
             except LabError as error:
                 if isinstance(error, StartError):
                     print_mix_output(f"{error.output}\n".encode())
@@ -111,7 +114,7 @@ class Check:
                     return (
                         f"The cluster did not settle within {self._timeout_s:g} s of `{command}`."
                     )
-                self._report_settled(clock.now())
+                self._on_settled(clock.now())
         return ""
 
     async def _settles(self, timeout_s: float) -> bool:
@@ -124,7 +127,9 @@ class Check:
             await asyncio.sleep(POLL_S)
         return True
 
-    def _report_settled(self, now: int) -> None:
+    def _on_settled(self, now: int) -> None:
+        load = Counter(process.node for process in self._timeline.view.observed.processes)
+        self._busiest = max(reversed(self._session.lab.nodes.names()), key=load.__getitem__)
         processes = self._timeline.view.observed.process_total
         nodes = counted(len(self._session.lab.nodes.names()), "node")
         text = f"Settled: {nodes}, {counted(processes, 'named process', 'named processes')}."

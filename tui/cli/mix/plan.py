@@ -15,6 +15,8 @@ from tui.cli.errors import EXIT_USAGE, CommandError
 
 REACTION_S: Final = 5.0
 """Seconds that a fault of the standard series continues after the nodes have noticed it."""
+BUSIEST: Final = NodeId("*")
+"""Stands for the node that ran the most named processes when the cluster last settled."""
 
 
 class Step(NamedTuple):
@@ -35,11 +37,11 @@ def standard_series(options: BeamOptions) -> list[Step]:
         raise CommandError("the standard series needs at least 2 nodes; use --inject", EXIT_USAGE)
     # A node detects a silent peer within net_ticktime and a quarter.
     silent_s = (options.tick_s or OTP_TICK_S) * 1.25 + REACTION_S
-    last, minority = (names[-1],), tuple(names[-max(1, (len(names) - 1) // 2) :])
-    steps = [Step("kill", last, hold_s=REACTION_S), Step("start", last, settles=True)]
+    busiest, minority = (BUSIEST,), tuple(names[-max(1, (len(names) - 1) // 2) :])
+    steps = [Step("kill", busiest, hold_s=REACTION_S), Step("start", busiest, settles=True)]
     for name in names:
         steps += [Step("leave", (name,)), Step("start", (name,), settles=True)]
-    steps += [Step("pause", last, hold_s=silent_s), Step("resume", last, settles=True)]
+    steps += [Step("pause", busiest, hold_s=silent_s), Step("resume", busiest, settles=True)]
     return [*steps, Step("partition", minority, hold_s=silent_s), Step("heal", settles=True)]
 
 

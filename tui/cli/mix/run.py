@@ -16,11 +16,12 @@ from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
 from tui.cli.commands.record import creation_error, write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
-from tui.cli.mix.check import Check
+from tui.cli.mix.check import Check, CheckResult
 from tui.cli.mix.plan import requested_steps, standard_series
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
-from tui.cli.output import warn
+from tui.cli.output import show, warn
+from tui.cli.text.json_text import to_json
 from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
 from tui.terminal import can_draw
@@ -46,6 +47,9 @@ async def run_project(args: argparse.Namespace) -> int:
         if isinstance(error, StartError) and error.output:
             print_mix_output(f"{error.output}\n".encode())
         is_usage = error.kind in ("bad-name", "bad-node-count", "no-project")
+        if args.json:
+            tick_s = options.tick_s or OTP_TICK_S
+            show(to_json(CheckResult(False, str(error), [], [], [], tick_s, [])))
         raise CommandError(str(error), EXIT_USAGE if is_usage else EXIT_FAILURE) from None
 
 
