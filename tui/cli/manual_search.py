@@ -31,7 +31,7 @@ def search_manual(query: str) -> list[SearchResult]:
 
 
 def _search(sections: list[tuple[str, str, str]], phrases: list[str]) -> list[SearchResult]:
-    patterns = [re.compile(rf"(?<![^\W_]){re.escape(each)}", re.IGNORECASE) for each in phrases]
+    patterns = [_pattern(each) for each in phrases]
     results = []
     for page, heading, text in sections:
         scores = [
@@ -40,6 +40,12 @@ def _search(sections: list[tuple[str, str, str]], phrases: list[str]) -> list[Se
         if all(scores):
             results.append(SearchResult(page, heading, _excerpt(text, patterns[0]), sum(scores)))
     return sorted(results, key=lambda result: -result.score)
+
+
+def _pattern(phrase: str) -> re.Pattern[str]:
+    """Return a pattern for `phrase` that ignores case and spacing, so that R+W matches "R + W"."""
+    tokens = map(re.escape, re.findall(r"\w+|\S", phrase))
+    return re.compile(r"(?<![^\W_])" + " ?".join(tokens), re.IGNORECASE)
 
 
 def _sections() -> Iterator[tuple[str, str, str]]:

@@ -110,6 +110,7 @@ def test_misspelled_argument_gets_a_suggestion(
         (("CLUSTERDOWN",), "inspect/redis-troubleshooting"),
         (("rotate", "secret"), "operations/security"),
         (("quorum",), "concepts/replication"),
+        (("R+W", "overlaps"), "concepts/replication"),
     ],
 )
 def test_help_names_the_page_that_explains_a_topic_first(
