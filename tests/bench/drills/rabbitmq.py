@@ -41,7 +41,8 @@ _DEFECTS: Final = """
     [Name || {Name, false} <- [
         {broker, rabbit:is_running()}, {links, length(nodes()) == 2}, {alarms, rabbit_alarm:get_alarms() == []},
         {members, length(rabbit_nodes:all_running()) == 3}, {partitions, rabbit_node_monitor:partitions() == []},
-        {stream, length(supervisor:which_children(osiris_server_sup)) == 1}, {mirrors, Mirrors -- [2] == []}
+        {stream, length(supervisor:which_children(osiris_server_sup)) == 1}, {mirrors, Mirrors -- [2] == []},
+        {global_lock, ets:lookup(global_locks, global) == []}
         | [{Group, Runs(Group)} || Group <- Groups]]]
 """
 """An expression that lists the parts of the cluster that are incomplete according to one broker."""
