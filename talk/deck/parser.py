@@ -45,7 +45,16 @@ from talk.deck.markdown import (
     plain_text,
     styled_lines,
 )
-from talk.deck.model import Block, Deck, DeckError, Say, Slide, diagrams_of
+from talk.deck.model import (
+    Block,
+    Deck,
+    DeckError,
+    Run,
+    Say,
+    Slide,
+    diagrams_of,
+    is_in_main_sequence,
+)
 from talk.deck.slide_draft import DeckParseState, SlideDraft
 from talk.deck.vocabulary import Verb
 
@@ -417,7 +426,7 @@ class _Reader:
         author = front.get("author", "") or front.get("authors", "")
         return Deck(
             title,
-            intro + tuple(self._slides),
+            self._with_code_url([*intro, *self._slides]),
             front.get("sub_title", ""),
             author,
             seconds,
@@ -426,6 +435,18 @@ class _Reader:
             tuple(dict.fromkeys(source.warnings)),
             tuple(dict.fromkeys(self._files)),
         )
+
+    def _with_code_url(self, slides: list[Slide]) -> tuple[Slide, ...]:
+        """Add the `code_url` setting, if any, to the first and last slides of the main sequence."""
+        setting = self._settings.get("code_url")
+        main = [index for index, slide in enumerate(slides) if is_in_main_sequence(slide)]
+        if setting is not None and (url := setting.text.strip()):
+            runs: tuple[Run, ...] = (("Code: ", ""), (url, "link"))
+            for index in {*main[:1], *main[-1:]}:
+                slide = slides[index]
+                block = Block("text", (runs,), line=slide.line, links=(url,))
+                slides[index] = replace(slide, blocks=(*slide.blocks, block))
+        return tuple(slides)
 
     def _build_title_slide(self) -> Slide:
         source = self._context.source

@@ -50,22 +50,29 @@ _FAULT_ARGUMENTS: Final[dict[FaultArguments, tuple[str, int, int]]] = {
     "node and time": ("NODE TIME", 2, 2),
 }
 BEAM: Final = "beam"
-"""Prefix that applies an action, diagram or measure to the three BEAM nodes instead of the
+"""Prefix that applies an action, diagram or measure to the BEAM nodes instead of the
 masterless cluster.
 """
 BEAM_ACTS: Final[dict[str, tuple[str, ...]]] = {
     "crash": tuple(f"room-{number}" for number in range(1, 13)),
-    **dict.fromkeys(("kill", "pause", "resume", "partition"), ("n1", "n2", "n3")),
+    **dict.fromkeys(("kill", "pause", "resume", "partition", "restart"), ("n1", "n2", "n3")),
     "heal": (),
     "rooms": ("Room", "PoliteRoom", "Box"),
     "defaults": (),
     "break": ("n2", "n3"),
+    "final": (),
+    "split": ("n1", "n1,n2"),
+    "mend": (),
+    "audit": (),
 }
 """The actions on BEAM nodes and their valid arguments. `rooms` reopens all twelve rooms with the
 given Elixir module. `defaults` restarts the nodes with OTP's default kernel settings, and `break`
-breaks the link between n1 and the given node.
+breaks the link between n1 and the given node. `final` starts five nodes with the talk's final design
+and its players, whose answers `audit` reads back. `split` drops packets silently until `mend`.
 """
-BEAM_PICTURES: Final = ("rooms", "matrix")
+BEAM_FINAL_ACTS: Final = ("final", "restart", "split", "mend", "audit")
+"""The actions that make a slide use the five nodes of the final design."""
+BEAM_PICTURES: Final = ("rooms", "matrix", "phone")
 VERBS: Final[dict[str, Verb]] = {
     verb.name: verb
     for verb in (
@@ -105,7 +112,16 @@ WAVES: Final = ("flood", "calm", "disaster", "after")
 OVERLAYS: Final = (MESH, *WAVES)
 AUDIT: Final = "audit"
 """The optional argument of the `phone` diagram."""
-STOPS: Final = ("single", "master", "standby", "split-brain", "majority", "ring", "partial-views")
+STOPS: Final = (
+    "single",
+    "master",
+    "standby",
+    "split-brain",
+    "quorum",
+    "majority",
+    "ring",
+    "partial-views",
+)
 """The arguments of the `architecture` diagram, in the order in which the design evolves."""
 COMPANIONS: Final = ("answers", "stages", "kills", "sequence")
 """The values of the `with` option, which adds a second diagram to a diagram of the cluster."""
@@ -234,6 +250,10 @@ SETTINGS: Sequence[Row] = (
     ("duration: 45min", "planned length of the talk; set before any slide"),
     ("fallback: rehearsal.rec", "fallback recording, relative to the deck; set before any slide"),
     ("intro: 20s", "planned time for the title slide; set before any slide"),
+    (
+        "code_url: ADDRESS",
+        "address of the code, for the first and last slides; set before any slide",
+    ),
     ("plan: 90s", "planned time for this slide"),
     ("stage: 3", "number of the part of the talk that this slide starts"),
     ("part: The starting line", "name of that part, displayed in the footer"),

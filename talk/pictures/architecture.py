@@ -33,7 +33,9 @@ STRIP: Final = {
     "ring": "ring",
     "partial-views": "partial views",
 }
-"""The label of each stop in the strip. A split brain is a failure of the standby design."""
+"""The label of each stop in the strip."""
+_STOP_OF: Final = {"split-brain": "standby", "quorum": "majority"}
+"""The stop of each diagram that explains one aspect of a design."""
 WIDTH_MIN: Final = 60
 ROWS_MIN: Final = 7
 PEERS: Final = 24
@@ -190,6 +192,22 @@ def _paint_split_brain(grid: _GridPainter) -> str:
     return "Split brain: in a netsplit, both masters acknowledge writes."
 
 
+def _paint_quorum(grid: _GridPainter) -> str:
+    player = grid.draw_tile(grid.cell_box(0, 3, 1), "player", fill=_CLIENTS)
+    room = grid.draw_tile(grid.cell_box(1, 3, 1), "room")
+    signs = SETS[grid.scene.glyphs]
+    states = [(f"{signs.yes} stored", "good")] * 2 + [("no reply", "done.bg")]
+    replicas = [
+        grid.draw_tile(grid.cell_box(2, 3, row), f"replica {row + 1}", text, fill)
+        for row, (text, fill) in enumerate(states)
+    ]
+    grid.draw_arrows(player, [room], "answer B")
+    grid.draw_arrows(room, replicas, "write B")
+    gap = Box(player.right, player.y, room.x - player.right, 1)
+    paint_centred(grid.frame, gap, _middle_y(player) + 1, "◀ “Got it”", "good", bold=True)
+    return "Send the write to three replicas, and acknowledge it after two."
+
+
 def _paint_majority(grid: _GridPainter) -> str:
     _paint_network_split(grid, by_majority=True)
     return "Only the side with a majority (a quorum) acknowledges writes."
@@ -274,6 +292,7 @@ _PAINTERS: Final[dict[str, Callable[[_GridPainter], str]]] = {
     "master": _paint_master,
     "standby": _paint_standby,
     "split-brain": _paint_split_brain,
+    "quorum": _paint_quorum,
     "majority": _paint_majority,
     "ring": _paint_ring,
     "partial-views": _paint_partial_views,
@@ -297,9 +316,7 @@ def paint_architecture(
     box = Box(margin, 0, width - 2 * margin, height - 2 - gap - strip_gap)
     sentence = _PAINTERS[architecture](_GridPainter(frame, scene, box, dead_node))
     paint_centred(frame, box, box.bottom + gap, sentence, "title", bold=True)
-    _paint_architecture_list(
-        frame, height - 1, "standby" if architecture == "split-brain" else architecture
-    )
+    _paint_architecture_list(frame, height - 1, _STOP_OF.get(architecture, architecture))
     return frame
 
 

@@ -69,11 +69,13 @@ def paint_bars(
     return frame
 
 
-def draw_bars(frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet) -> None:
+def draw_bars(
+    frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet, scale_end: float = 0.0
+) -> None:
     """Draw labelled bars, dividing the rows of `box` evenly among them.
 
-    Bars with the same unit use the same scale. No bar is drawn for a value of 0. If there is enough
-    room, the values are drawn in large digits.
+    Bars with the same unit use the same scale, which extends at least to `scale_end`. No bar is
+    drawn for a value of 0. If there is enough room, the values are drawn in large digits.
     """
     if not bars:
         return
@@ -95,7 +97,7 @@ def draw_bars(frame: Frame, box: Box, bars: Sequence[Bar], glyphs: GlyphSet) -> 
         if bar.value is None:
             frame.text(x, middle, "not measured yet", "faint")
             continue
-        maximum = max(other.value or 0.0 for other in bars if other.unit == bar.unit)
+        maximum = max(scale_end, *(other.value or 0.0 for other in bars if other.unit == bar.unit))
         length = max(1, round((available - widest) * bar.value / maximum)) if bar.value > 0 else 0
         for y, block in enumerate(blocks, top):
             frame.text(x, y, block * length, bar.role)

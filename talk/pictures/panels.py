@@ -37,12 +37,13 @@ NO_TRACE: Final = "waiting for a write to be traced…"
 def paint_cluster(scene: Scene, width: int, height: int) -> Frame:
     """Draw the nodes of the cluster.
 
-    If the cluster has a ring, also draw the ring's partitions and the path of one write.
+    If the cluster has a ring, also draw the ring's partitions and the path of one write. The path
+    is omitted while partitions move, because it has the same colour as they do.
     """
     frame = Frame(width, height)
     box, summary = Box(0, 0, width, height), summarise(scene)
     location, arrows = None, ()
-    if architecture_of(scene.view) == "masterless":
+    if architecture_of(scene.view) == "masterless" and summary.move is None:
         location = followed_key_location(scene)
         arrows = tuple(
             Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene)

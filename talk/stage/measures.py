@@ -445,7 +445,7 @@ def quiz_answers_in_room(evidence: Evidence, args: Args) -> MeasuredValue:
     if fact is None or not isinstance(fact.payload, RoomCounted):
         return UNKNOWN
     counted = fact.payload
-    return MeasuredValue(float(counted.held), counted.acknowledged, "answers acknowledged", fact)
+    return MeasuredValue(float(counted.held), counted.acknowledged, "answers kept", fact)
 
 
 def escalations(evidence: Evidence, _args: Args) -> MeasuredValue:

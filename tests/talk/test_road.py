@@ -15,7 +15,7 @@ from talk.check import DeckReport, check, experiments_with_claims
 from talk.cli import BUNDLED_DECK
 from talk.cli_files import lint_warnings
 from talk.deck.lint import speaking_time_s
-from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence
+from talk.deck.model import Deck, Hold, Slide, diagrams_of, is_in_main_sequence, line_text
 from talk.deck.parser import open_deck
 from talk.stage.claims import format_claim
 from talk.stage.measures import MEASURES
@@ -28,7 +28,7 @@ PLAN_MAX_S = 45 * 60
 STANDARD_TERMS = (
     *("quorum", "netsplit", "split brain", "Hinted handoff", "consistent hashing", "Merkle tree"),
     *("max_restarts", "Registry", ":pg", ":erpc", "libcluster", "Phoenix.PubSub", "Presence"),
-    *("Horde", "libring", "DeltaCrdt", "Raft"),
+    *("Horde", "libring", "DeltaCrdt", "Raft", "Mnesia"),
 )
 
 
@@ -73,9 +73,9 @@ def test_every_distributed_systems_experiment_is_shown() -> None:
     assert set(PAIRS) - set(experiments_with_claims(road())) == {"three-ways"}
 
 
-def test_notes_take_38_to_45_minutes() -> None:
+def test_notes_leave_time_for_questions() -> None:
     main_slides = [slide for slide in road().slides if is_in_main_sequence(slide)]
-    assert 38 <= sum(map(speaking_time_s, main_slides)) / 60 <= 45
+    assert 30 <= sum(map(speaking_time_s, main_slides)) / 60 <= 36
 
 
 @pytest.mark.parametrize("term", STANDARD_TERMS)
@@ -97,13 +97,9 @@ def test_notes_mark_every_key_press() -> None:
         assert slide.notes.count("[Space") == slide.steps + holds + key_cues, slide.title
 
 
-def test_closing_audit_reads_the_cluster_in_which_every_node_was_killed() -> None:
-    """A `start` line after the kills would reset the cluster, and invalidate the final audit."""
-    titles = [slide.title for slide in road().slides]
-    kills = titles.index("Go on, kill them all")
-    audit = titles.index("Do we still have your answer?")
-    assert kills < audit
-    assert [slide.title for slide in road().slides[kills + 1 : audit + 1] if slide.need] == []
+def test_last_slide_gives_the_mix_command() -> None:
+    last = [slide for slide in road().slides if is_in_main_sequence(slide)][-1]
+    assert any("./demo.sh mix" in line_text(line) for block in last.blocks for line in block.lines)
 
 
 @pytest.mark.slow

@@ -329,7 +329,7 @@ def _heartbeats_per_second(link_count: int) -> float:
 FULL_MESH: Final = Pair(
     "full-mesh",
     15,
-    "Don't connect every node to every other node.",
+    "Don't keep a full mesh at a thousand nodes.",
     "Do use partial views, a broadcast tree and causal delivery.",
     compare_mesh_and_overlay,
 )

@@ -37,10 +37,12 @@ defmodule FiveNodesTest do
   setup %{cluster: cluster} do
     nodes = Agent.get(cluster, & &1)
     killed = for {name, {peer, _node, _pid}} <- nodes, not Process.alive?(peer), do: name
+    # A restarted node needs a copy from every replica.
+    for name <- @names -- killed, do: resume(nodes, name, Replica)
     nodes = Enum.reduce(killed, nodes, &restart(&2, &1, apart()))
     Agent.update(cluster, fn _ -> nodes end)
-    clear(nodes)
     join(nodes)
+    clear(nodes)
     %{n: nodes}
   end
 
@@ -107,6 +109,16 @@ defmodule FiveNodesTest do
       crash_four_times(n, :n1, @room)
       eventually(fn -> children(n, :n1) == 11 end)
       assert served(n, :n1, @rooms) == @rooms -- [@room]
+    end
+  end
+
+  for module <- [SafeRoom, MergingRoom] do
+    test "four crashes of a #{inspect(module)} restart no other room", %{n: n} do
+      pids = Map.new(@rooms, &{&1, elem(on(n, :n1, unquote(module), :open, [&1]), 1)})
+      assert answer(n, :n1, @room, 5) == 5
+      crash_four_times(n, :n1, @room)
+      eventually(fn -> count(n, :n1, @room) == 5 end)
+      for room <- @rooms -- [@room], do: assert(where(n, :n1, room) == pids[room])
     end
   end
 
@@ -213,9 +225,27 @@ defmodule FiveNodesTest do
       {:ok, _} = on(n, first, SafeRoom, :open, [@room])
       assert answer(n, first, @room, 10) == 10
       n = kill(n, first)
-      eventually(fn -> on(n, second, SafeRoom, :open, [@room]) != :ignore end)
+      eventually(fn -> count(n, second, @room) == 10 end)
       assert answer(n, second, @room, 5) == 5
       assert count(n, second, @room) == 15
+    end
+
+    test "a restarted owner doesn't count until it has copied the other two", %{n: n} = context do
+      [first, second, third] = owners(n)
+      cut(n, third)
+      {:ok, _} = on(n, first, SafeRoom, :open, [@room])
+      assert answer(n, first, @room, 10) == 10
+      # Only `second` still has the answers, and the two other owners can't reach it.
+      cut(n, second)
+      side = n |> kill(first) |> Map.delete(second) |> restart(first, apart())
+      n = Map.merge(n, side)
+      Agent.update(context.cluster, fn _ -> n end)
+      on(n, first, SafeRoom, :open, [@room])
+      assert on(n, first, SafeRoom, :answers, [@room]) == :try_again
+      heal(n, @room)
+      eventually(fn -> on(n, first, Replica, :missing, []) == [] end)
+      n = kill(n, second)
+      eventually(fn -> count(n, first, @room) == 10 end)
     end
   end
 
@@ -258,6 +288,25 @@ defmodule FiveNodesTest do
       heal(n, @room)
       n = kill(n, :n3)
       eventually(fn -> count(n, :n5, @room) == 14 end)
+    end
+
+    test "a side without any replica of a room accepts answers for it", %{n: n} do
+      [side, _] = others = @names -- owners(n)
+      cut(n, others)
+      {:ok, _} = on(n, hd(owners(n)), MergingRoom, :open, [@room])
+      assert answer(n, hd(owners(n)), @room, 5) == 5
+      assert on(n, side, MergingRoom, :answer, [@room, "bo", :a]) == :got_it
+      heal(n, @room)
+      eventually(fn -> count(n, side, @room) == 6 end)
+    end
+
+    test "a read returns answers that only a replica has", %{n: n} do
+      {:ok, _} = on(n, :n1, MergingRoom, :open, [@room])
+      assert answer(n, :n1, @room, 2) == 2
+      missed = {:merge, {MergingRoom, @room}, MapSet.new([{"bo", :a}])}
+      :ok = on(n, :n4, GenServer, :call, [Replica, missed])
+      assert {"bo", :a} in on(n, :n5, MergingRoom, :answers, [@room])
+      eventually(fn -> count(n, :n5, @room) == 3 end)
     end
 
     test "an isolated node acknowledges nothing", %{n: n} do

@@ -1,4 +1,7 @@
-"""Records a run of the BEAM nodes: `python -m talk.stage.beam > talk/elixir/recorded.txt`."""
+"""Records a run of the BEAM nodes: `python -m talk.stage.beam > talk/elixir/recorded.txt`.
+
+With the argument `final`, it records the final design, for `talk/elixir/recorded_final.txt`.
+"""
 
 import asyncio
 import sys
@@ -9,4 +12,4 @@ from talk.stage.beam.recorder import record_erlang_session
 if __name__ == "__main__":
     if not is_elixir_installed():
         sys.exit("recording requires Elixir (mix) and Erlang")
-    asyncio.run(record_erlang_session())
+    asyncio.run(record_erlang_session(final=sys.argv[1:] == ["final"]))

@@ -25,6 +25,7 @@ from tui.view.model import ClusterView
 
 TAPE_BYTES_MAX: Final = 16 * MIB
 RECORDED: Final = PROJECT / "recorded.txt"
+RECORDED_FINAL: Final = PROJECT / "recorded_final.txt"
 UP_WITHIN_S: Final = 60.0
 """Timeout for compiling the Elixir code and starting the nodes, in seconds. This timeout and
 `DONE_WITHIN_S` are extended on a slow machine.
@@ -83,11 +84,12 @@ class BeamRecording:
 
 
 class BeamCluster:
-    """A cluster of three Erlang (BEAM) nodes that either run for real or are replayed from a
+    """A cluster of Erlang (BEAM) nodes that either run for real or are replayed from a
     recording.
 
     Real nodes run if `use_real_nodes` is set and Elixir is installed. With `real_time`, the cluster uses
-    wall-clock time. Otherwise, its clock advances only in `pass_time`.
+    wall-clock time. Otherwise, its clock advances only in `pass_time`. With `final`, five nodes run
+    the talk's final design. Otherwise, three nodes run its earlier designs.
     """
 
     def __init__(
@@ -96,7 +98,9 @@ class BeamCluster:
         use_real_nodes: bool = True,
         real_time: bool = True,
         recording_path: Path = RECORDED,
+        final: bool = False,
     ) -> None:
+        self.final = final
         self.live = use_real_nodes and is_elixir_installed()
         self.view = ClusterView()
         self.error_message = ""
@@ -155,7 +159,7 @@ class BeamCluster:
         self._up.clear()
         self._exited = False
         if self.live:
-            self._nodes = BeamNodes(self._on_output)
+            self._nodes = BeamNodes(self._on_output, final=self.final)
             try:
                 await self._nodes.start()
                 await self._await_with_timeout(UP_WITHIN_S, self._up.wait(), is_prefetch=True)
@@ -217,7 +221,9 @@ class BeamCluster:
         self._invocation_counts[command] = time + 1
         lines = self._recording.output_of(command, time)
         now = self.now
-        ahead = sorted((*self._inbox, *((now + at, line) for at, line in lines)), key=_timestamp)
+        # The players' totals of an earlier command would make the counters run backwards.
+        pending = (each for each in self._inbox if not each[1].startswith("load "))
+        ahead = sorted((*pending, *((now + at, line) for at, line in lines)), key=_timestamp)
         self._inbox = deque(ahead)
         return lines
 
@@ -310,10 +316,9 @@ class BeamCluster:
             await asyncio.sleep(0.01)
 
     async def reset_nodes(self) -> None:
-        """Reset the nodes to their initial state: unconnected, with twelve rooms on one node. Raise
-        `BeamError` on failure.
-        """
-        if self._exited or (self._modified and (self._reader.has_faults or self._nodes is None)):
+        """Reset the nodes to their initial state. Raise `BeamError` on failure."""
+        needs_new_nodes = self.final or self._reader.has_faults or self._nodes is None
+        if self._exited or (self._modified and needs_new_nodes):
             await self.stop()
         elif self._modified:
             await self.perform(("begin",))

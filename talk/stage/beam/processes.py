@@ -1,4 +1,4 @@
-"""Runs the talk's three BEAM nodes, and exchanges lines of text with their controller."""
+"""Runs the talk's BEAM nodes, and exchanges lines of text with their controller."""
 
 from __future__ import annotations
 
@@ -40,11 +40,13 @@ def quiz_environment(nodes: int) -> dict[str, str]:
 
 class BeamNodes:
     """The nodes and their controller, `demo/stage.exs`, which describes the lines that it accepts
-    and prints. All of them exit when the current process exits.
+    and prints. With `final`, the controller is `demo/final.exs`, and there are five nodes with the
+    settings of `masterless mix`. All of them exit when the current process exits.
     """
 
-    def __init__(self, on_output: Callable[[str], None]) -> None:
+    def __init__(self, on_output: Callable[[str], None], *, final: bool = False) -> None:
         self._on_line = on_output
+        self._script = "demo/final.exs" if final else "demo/stage.exs"
         options = BeamOptions(
             PROJECT,
             connect=False,
@@ -52,6 +54,8 @@ class BeamNodes:
             erl_flags=KERNEL_FLAGS["apart"],
             environment=quiz_environment(3),
         )
+        if final:
+            options = BeamOptions(PROJECT, nodes=5, environment=quiz_environment(5))
         self._lab = BeamLab(options, LabFactEmitter(lambda _fact: None))
         self._process: Process | None = None
         self._task: asyncio.Task[None] | None = None
@@ -63,7 +67,7 @@ class BeamNodes:
     async def _run(self) -> None:
         try:
             await self._lab.start()
-            self._process = await self._lab.start_client("demo/stage.exs")
+            self._process = await self._lab.start_client(self._script)
             assert self._process.stdout is not None
             async for raw in self._process.stdout:
                 match raw.decode(errors="replace").split():

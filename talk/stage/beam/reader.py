@@ -6,7 +6,15 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from cluster.facts import Fact, Payload, ProcessObserved, RoomCounted, RoomExited, RoomStarted
+from cluster.facts import (
+    Fact,
+    Payload,
+    ProcessObserved,
+    RoomCounted,
+    RoomExited,
+    RoomStarted,
+    WorkloadCounted,
+)
 from cluster.values.evidence import Evidence
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from cluster.values.rooms import Token
@@ -25,6 +33,7 @@ about a millisecond.
 """
 ProcessState = Literal["gone", "paused", "running"]
 SILENCING: Final[dict[str, ProcessState]] = {"kill": "gone", "pause": "paused"}
+RECOVERING: Final = ("resume", "restart")
 
 
 class BeamOutputParser:
@@ -47,6 +56,11 @@ class BeamOutputParser:
         self._fault_times: dict[NodeId, int] = {}
         self._count_summaries: dict[str, str] = {}
         """For each counted room, a description of how many answers it kept."""
+        self._orphans: set[str] = set()
+        """The rooms of killed nodes that haven't restarted yet."""
+        self._command = ""
+        self._load = WorkloadCounted(0, 0, 0, -1, 0, 0, 0, 0)
+        self._load_at = 0
         self._polled_at = 0
         self._token = 0
 
@@ -57,16 +71,20 @@ class BeamOutputParser:
 
     def on_command(self, command: tuple[str, ...], at_us: int) -> list[Fact]:
         """Record that a command is sent at time `at_us`, and return the resulting facts."""
+        self._command = command[0]
         if command[0] == "begin":
             self._count_summaries.clear()
-        if command[0] == "resume":
+        if command[0] in RECOVERING:
             self._faults.pop(NodeId(command[1]), None)
-        if command[0] not in (*SILENCING, "resume"):
+        if command[0] not in (*SILENCING, *RECOVERING):
             return []
         name = NodeId(command[1])
         state: ProcessState = SILENCING.get(command[0], "running")
         if command[0] in SILENCING:
             self._faults[name], self._fault_times[name] = command[0], at_us
+        if command[0] == "kill":
+            self._orphans.update(self._rooms_by_node.pop(name, ()))
+            self._links.pop(name, None)
         return [self._fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))]
 
     def on_line(self, line: str, at_us: int) -> list[Fact]:
@@ -86,9 +104,22 @@ class BeamOutputParser:
                 self._count_summaries[room] = f"{room} kept {left} of {given}"
                 self.last = f"in Elixir: {', '.join(self._count_summaries.values())}"
                 return [self._fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
+            case "load", [*totals]:
+                return [self._on_load_reported([int(total) for total in totals], at_us)]
             case _:
                 pass
         return []
+
+    def _on_load_reported(self, totals: list[int], at_us: int) -> Fact:
+        """Convert the players' totals. A failed request might have been applied."""
+        acknowledged, failed, lost, audited, audits = totals
+        successes = acknowledged - self._load.acknowledged
+        attempts = successes + failed - self._load.maybe
+        interval_us, self._load_at = at_us - (self._load_at or at_us), at_us
+        self._load = WorkloadCounted(
+            acknowledged, failed, 0, lost, audited, interval_us, attempts, successes, audits=audits
+        )
+        return self._fact(LAB, at_us, self._load)
 
     def poll(self, at_us: int) -> list[Fact]:
         """Return the events that are due at time `at_us` even though the nodes printed nothing.
@@ -157,10 +188,11 @@ class BeamOutputParser:
                 self._crashed_at[name, room] = at_us
                 facts.append(self._room_exited_fact(name, room, "crashed", at_us))
         for room in sorted(rooms - before):
-            crashed = self._crashed_at.pop((name, room), None) is not None
-            facts.append(
-                self._room_started_fact(name, room, "crashed" if crashed else "opened", 0, at_us)
-            )
+            # Other commands also stop and reopen rooms, which isn't a crash.
+            crashed = self._crashed_at.pop((name, room), None) and self._command == "crash"
+            reason = "crashed" if crashed else "died" if room in self._orphans else "opened"
+            self._orphans.discard(room)
+            facts.append(self._room_started_fact(name, room, reason, 0, at_us))
         return facts
 
     def _on_room_restarted(self, room: str, duration_us: int, at_us: int) -> list[Fact]:
@@ -182,7 +214,7 @@ class BeamOutputParser:
         self,
         name: NodeId,
         room: str,
-        reason: Literal["crashed", "opened"],
+        reason: Literal["crashed", "died", "opened"],
         duration_us: int,
         at_us: int,
     ) -> Fact:

@@ -31,10 +31,19 @@ RECORDED_COMMANDS: Final = (  # verbatim
     (1.5, "kill n3"),
     (90.0, "pause n2"),
 )
-"""The commands to record, as (seconds to record, command)."""
+"""The commands to record, as (seconds to keep recording once it is done, command)."""
+FINAL_COMMANDS: Final = (  # verbatim
+    (30.0, "final"),
+    (10.0, "kill n3"),
+    (0.5, "restart n3"),
+    (10.0, "split n1,n2"),
+    (1.0, "mend"),
+    (30.0, "audit"),
+    (1.0, "audit"),
+)
 
 
-async def record_erlang_session() -> None:
+async def record_erlang_session(*, final: bool = False) -> None:
     """Run the commands on real nodes, and print their output in the `BeamRecording` format."""
     began = time_ns()
 
@@ -45,19 +54,23 @@ async def record_erlang_session() -> None:
             began = time_ns()
             print(f"# {date.today():%d %b %Y}, Elixir {elixir} on Erlang/OTP {release}")  # noqa: T201, DTZ011
             up.set()
+        if line.startswith(("did ", "cannot ")):
+            done.set()
         if up.is_set():
             print((time_ns() - began) // 1_000, line, flush=True)  # noqa: T201
 
-    up = asyncio.Event()
-    nodes = BeamNodes(on_output_line)
+    up, done = asyncio.Event(), asyncio.Event()
+    nodes = BeamNodes(on_output_line, final=final)
     try:
         await nodes.start()
         await up.wait()
         await asyncio.sleep(1)
-        for seconds, command in RECORDED_COMMANDS:
+        for seconds, command in FINAL_COMMANDS if final else RECORDED_COMMANDS:
             print(f"> {command}", flush=True)  # noqa: T201
             began = time_ns()
+            done.clear()
             nodes.send_command(command.split())
+            await done.wait()
             await asyncio.sleep(seconds)
     finally:
         await nodes.end()

@@ -76,8 +76,9 @@ def _centre(blocks: Sequence[Block], laid_out: list[list[Line]], width: int) -> 
 
 
 def _paragraph_ink(block: Block) -> Ink:
-    if block.kind == "heading":
-        return Ink("accent", bold=True)
+    if block.kind == "heading" and block.lines:
+        is_warning = line_text(block.lines[0]).startswith(("Don't ", "Don’t "))
+        return Ink("badge", "bad", bold=True) if is_warning else Ink("accent", bold=True)
     return Ink("faint" if block.footnote else "")
 
 

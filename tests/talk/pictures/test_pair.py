@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from functools import cache
 
 import pytest
 from msgspec.structs import replace
 
-from cluster.experiments.pairs.model import PAIRS, PairRecord, run_experiment
+from cluster.experiments.pairs.model import PAIRS, Figure, PairRecord, run_experiment
 from talk.deck.model import Diagram
 from talk.pictures.big_font import render_large_text
 from talk.pictures.pair import paint_pair
@@ -146,3 +147,15 @@ def test_stage_renders_the_pair_picture() -> None:
     )
     assert PAIRS["two-masters"].do in text
     assert "6 of 6 claims held" in text
+
+
+def test_metrics_with_the_same_unit_share_a_scale() -> None:
+    def rates(*values: float) -> tuple[Figure, ...]:
+        return tuple(Figure(f"load {n}", value, "messages/s") for n, value in enumerate(values))
+
+    record = replace(played("per-subscriber")[0], wrong=rates(50, 100), right=rates(10, 10))
+    frame = paint_pair(PAIRS["asking-all"], 116, 26, record=record, hide_failures=True)
+    half, whole = (
+        max(map(len, re.findall("█+", line))) for line in frame.lines() if "Don't  " in line
+    )
+    assert half == pytest.approx(whole / 2, abs=3)

@@ -6,6 +6,8 @@ from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
 
+from msgspec.structs import replace
+
 from cluster.config import SECOND
 from cluster.experiments.pairs.model import PAIRS
 from talk.cli import BUNDLED_DECK
@@ -50,9 +52,11 @@ async def test_slow_cluster_start_shows_a_notice() -> None:
 
 async def test_traced_write_plays_while_the_recording_is_paused() -> None:
     deck = open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
-    place = next(
-        i for i, s in enumerate(deck.slides) if s.diagrams and s.diagrams[0].kind == "sequence"
-    )
+    slides = list(deck.slides)
+    place = [slide.title for slide in slides].index("A replica that was down catches up")
+    sequence = replace(slides[place].diagrams[0], kind="sequence")
+    slides[place] = replace(slides[place], diagrams=(sequence,))
+    deck = replace(deck, slides=tuple(slides))
     backend = open_recording(Path(BUNDLED_DECK).with_suffix(".rec"), deck, real_time=False)
     performance, seconds = Performance(deck, backend, unattended=True), [0.0]
     app = StageApp(performance, StageOptions(), {}, lambda: seconds[0])

@@ -41,7 +41,7 @@ defmodule Cluster do
       |> Map.new()
 
     join(nodes)
-    nodes
+    boot(nodes, names)
   end
 
   defp start_node(options, members, modules) do
@@ -54,12 +54,36 @@ defmodule Cluster do
       do: call(peer, :application, :load, [{:application, :quiz, mod: {Quiz, []}}])
 
     call(peer, Application, :put_env, [:quiz, :members, members, [persistent: true]])
-    call(peer, Application, :ensure_all_started, [:quiz])
     {peer, node, call(peer, System, :pid, [])}
   end
 
   @doc "Starts a killed node again, with empty memory, and connects it. Returns the updated map."
-  def restart(nodes, name, kernel) do
+  def restart(nodes, name, kernel),
+    do: nodes |> restart_unbooted(name, kernel) |> boot([name])
+
+  @doc """
+  Starts the application on some nodes, and waits until their replicas have copied the data of all
+  connected nodes that run the application. Returns `nodes`.
+  """
+  def boot(nodes, names) do
+    names
+    |> Enum.map(&Task.async(fn -> on(nodes, &1, Application, :ensure_all_started, [:quiz]) end))
+    |> Task.await_many(120_000)
+
+    running = Enum.filter(Map.keys(nodes), &on(nodes, &1, Process, :whereis, [Quiz.Replica]))
+
+    for name <- names, other <- running, node_of(nodes, other) in seen(nodes, name) do
+      until(fn ->
+        node_of(nodes, other) not in on(nodes, name, Quiz.Replica, :missing, []) and
+          node_of(nodes, name) in on(nodes, other, Quiz.Placement, :reachable, [])
+      end)
+    end
+
+    nodes
+  end
+
+  @doc "Like `restart/3`, but the node doesn't run the application until `boot/2`."
+  def restart_unbooted(nodes, name, kernel) do
     other = nodes |> Map.delete(name) |> Map.keys() |> hd()
     port = on(nodes, other, System, :get_env, ["ERL_EPMD_PORT"])
     cookie = on(nodes, other, Node, :get_cookie, [])
@@ -125,23 +149,25 @@ defmodule Cluster do
     names = Map.keys(nodes)
 
     # Remove the rooms first, because a stopping application hands its rooms off.
-    for name <- names,
-        {action, child} <- [
+    for {action, child} <- [
           terminate_child: Quiz.Failover,
           terminate_child: Quiz.Rooms,
           restart_child: Quiz.Rooms
         ],
+        name <- names,
         do: on(nodes, name, Supervisor, action, [Quiz.Supervisor, child])
 
     for name <- names, do: on(nodes, name, Application, :stop, [:quiz])
-    for name <- names, do: on(nodes, name, Application, :ensure_all_started, [:quiz])
+    boot(nodes, names)
   end
 
   # --- one node ---------------------------------------------
 
   @doc "Connects nodes that another program has started, and calls them through distribution."
   def attach(names) do
-    nodes = for name <- names, node = :"#{name}@#{@host}", into: %{}, do: {name, {node, node, nil}}
+    nodes =
+      for name <- names, node = :"#{name}@#{@host}", into: %{}, do: {name, {node, node, nil}}
+
     tap(nodes, &join/1)
   end
 

@@ -10,43 +10,64 @@ defmodule Quiz.MergingRoom do
   Every write sends the whole set, which also repairs replicas that
   missed earlier writes. Large states need deltas instead.
   """
-  use GenServer, restart: :transient
-  alias Quiz.{GlobalName, Placement, Replica}
+  use GenServer
+  alias Quiz.{GlobalName, Placement, Replica, Rooms}
 
   @doc "Starts a room on `node`, unless the room is already running."
   def open(room, node \\ node(), answers \\ MapSet.new()) do
-    child = {__MODULE__, {room, answers}}
-    DynamicSupervisor.start_child({Quiz.Rooms, node}, child)
+    Rooms.start(node, room, {__MODULE__, {room, answers}})
   end
 
   def start_link({room, _answers} = state) do
     GlobalName.start_link(__MODULE__, state, room)
   end
 
-  @doc "Submits an answer. Returns `:got_it` or `:try_again`."
+  @doc """
+  Submits an answer. Returns `:got_it` or `:try_again`.
+
+  Opens the room if it isn't running, because one side of a netsplit
+  might have no replica of the room.
+  """
   def answer(room, player, choice) do
+    if GlobalName.whereis_name(room) == :undefined,
+      do: open(room, Placement.home(room))
+
     GlobalName.call(room, {:answer, player, choice})
   end
 
-  @doc "Returns the set of `{player, choice}`, or `:try_again`."
-  def answers(room), do: GlobalName.call(room, :answers)
+  @doc """
+  Returns the set of `{player, choice}`, or `:try_again`.
 
-  @doc "Returns the rooms that have a replica on a reachable node."
-  def stored, do: for({__MODULE__, room} <- Replica.keys(), do: room)
+  Also reads the replicas (read repair), because a replica might have
+  been too slow to reply when the room started or merged.
+  """
+  def answers(room) do
+    with %MapSet{} = answers <- GlobalName.call(room, :answers) do
+      stored = Replica.read_all({__MODULE__, room})
+
+      if not MapSet.subset?(stored, answers),
+        do: GenServer.cast({:global, room}, {:merge, stored})
+
+      MapSet.union(answers, stored)
+    end
+  end
 
   @doc "Hands this node's rooms off to other nodes, if there are any."
   def drain do
-    children = DynamicSupervisor.which_children(Quiz.Rooms)
-
-    for {_id, pid, _type, [__MODULE__]} <- children,
-        Node.list() != [] do
-      GenServer.call(pid, :hand_off, 30_000)
+    for {_room, pid} <- Rooms.local(__MODULE__),
+        other_nodes() != [] do
+      try do
+        GenServer.call(pid, :hand_off, 30_000)
+      catch
+        # The room has exited, so failover restarts it if necessary.
+        :exit, reason -> {:error, reason}
+      end
     end
   end
 
   @impl true
   def init(state) do
-    :ok = :net_kernel.monitor_nodes(true)
+    :pg.monitor(Quiz, Replica)
     {:ok, state, {:continue, :repair}}
   end
 
@@ -74,7 +95,7 @@ defmodule Quiz.MergingRoom do
 
   def handle_call(:hand_off, _from, {room, answers} = state) do
     :global.unregister_name(room)
-    target = Placement.home(room, Node.list())
+    target = Placement.home(room, other_nodes())
     open(room, target, answers)
     {:stop, :normal, target, state}
   end
@@ -93,10 +114,12 @@ defmodule Quiz.MergingRoom do
   # A failed node might have held a replica, or a duplicate room that
   # hadn't merged yet. A new node might have answers from a netsplit.
   @impl true
-  def handle_info({event, _node}, state)
-      when event in [:nodeup, :nodedown] do
+  def handle_info({_ref, event, Replica, _pids}, state)
+      when event in [:join, :leave] do
     {:noreply, state, {:continue, :repair}}
   end
+
+  defp other_nodes, do: Placement.reachable() -- [node()]
 
   defp replicate(room, answers) do
     owners = Placement.owners(room, Placement.reachable())

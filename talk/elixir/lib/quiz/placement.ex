@@ -5,10 +5,17 @@ defmodule Quiz.Placement do
   """
 
   @doc "Returns the configured members, whether or not they are up."
-  def members, do: Application.fetch_env!(:quiz, :members)
+  def members, do: Application.get_env(:quiz, :members, [node()])
 
-  @doc "Returns this node and the nodes that it is connected to."
-  def reachable, do: [node() | Node.list()]
+  @doc """
+  Returns this node and the connected nodes that run the application.
+  `Node.list/0` also includes nodes that are still booting.
+  """
+  def reachable do
+    replicas = :pg.get_members(Quiz, Quiz.Replica)
+    running = Enum.map(replicas, &node/1)
+    [node() | Enum.filter(Node.list(), &(&1 in running))]
+  end
 
   @doc "Returns the three of `nodes` that store a room's replicas."
   def owners(room, nodes) do

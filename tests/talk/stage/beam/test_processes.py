@@ -1,4 +1,4 @@
-"""Tests of commands and cleanup on three real BEAM nodes.
+"""Tests of commands and cleanup on real BEAM nodes.
 
 The tests need `elixir`, `mix` and `erl` (Debian: elixir), and are skipped without them.
 """
@@ -54,6 +54,20 @@ async def test_beam_nodes_execute_commands() -> None:
         assert kill.after_s < 10, "a closed socket is detected without ticks"
         assert check_rooms(cluster.view, cluster.now).total == 12
         assert not cluster.result.recorded
+    finally:
+        await cluster.stop()
+
+
+async def test_final_design_loses_no_answer_in_a_kill() -> None:
+    cluster = BeamCluster(final=True)
+    try:
+        for command in ("final", "kill n3", "audit"):
+            await cluster.perform(tuple(command.split()))
+        cluster.take_new_facts()
+        assert cluster.live, cluster.error_message
+        assert cluster.view.load is not None
+        assert cluster.view.load.audited > 0
+        assert cluster.view.load.unreadable == 0
     finally:
         await cluster.stop()
 

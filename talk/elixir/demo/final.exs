@@ -1,0 +1,182 @@
+# Controls the five real nodes on which the talk breaks its final design, `Quiz.MergingRoom`.
+# `talk.stage.beam.processes` starts the nodes, and runs this script on a hidden node.
+#
+#   final                     open twelve rooms, and let players answer through all nodes
+#   kill NODE, restart NODE, pause NODE, resume NODE
+#   split NODE,NODE           drop all packets between these nodes and the other nodes
+#   mend                      end the split
+#   audit                     read every acknowledged answer back
+#
+# A command is done when the cluster has settled. The script prints the events of `stage.exs`, and
+# the players' totals. LOST is -1 before the first audit.
+#
+#   load ACKNOWLEDGED FAILED LOST AUDITED AUDITS
+defmodule Final do
+  import Cluster, only: [say: 1, now: 0, ms: 1]
+  alias Quiz.MergingRoom
+
+  @names ~w(n1 n2 n3 n4 n5)
+  @rooms for i <- 1..12, do: "room-#{i}"
+  @answer_every_ms 50
+  @poll_every_ms 100
+  @report_every_ms 500
+  @settle_within_ms 30_000
+
+  def run do
+    state = %{players: nil, down: [], views: %{}, acknowledged: [], failed: 0, audit: {-1, 0, 0}}
+    {:ok, _} = Agent.start_link(fn -> state end, name: __MODULE__)
+
+    settle(fn ->
+      Enum.all?(@names, &match?([_, _, _, _, _], on(&1, Quiz.Placement, :reachable, [])))
+    end)
+
+    say("up #{System.otp_release()} #{System.version()} #{:net_kernel.get_net_ticktime()}")
+    repeat(@poll_every_ms, fn _ -> Enum.each(@names -- get(:down), &poll/1) end)
+
+    for line <- IO.stream(), command = String.trim(line) do
+      try do
+        execute(String.split(command))
+        say("did #{command}")
+      rescue
+        error -> say("cannot #{command}: #{String.replace(Exception.message(error), "\n", " ")}")
+      end
+    end
+  end
+
+  defp execute(["final"]) do
+    if get(:players) == nil do
+      for room <- @rooms,
+          do: on("n1", MergingRoom, :open, [room, on("n1", Quiz.Placement, :home, [room])])
+
+      put(:players, repeat(@answer_every_ms, fn player -> spawn(fn -> answer(player) end) end))
+      repeat(@report_every_ms, fn _ -> report_load() end)
+      settle(fn -> serves?(@names) and length(get(:acknowledged)) >= length(@rooms) end)
+    end
+  end
+
+  defp execute([fault, name]) when fault in ["kill", "pause"] do
+    update(:down, &[name | &1])
+    launch("#{fault} #{name}")
+    settle(fn -> serves?(@names -- get(:down)) end)
+  end
+
+  defp execute([recovery, name]) when recovery in ["restart", "resume"] do
+    launch("#{if recovery == "restart", do: "start", else: "resume"} #{name}")
+    update(:views, &Map.delete(&1, name))
+    update(:down, &(&1 -- [name]))
+    settle(fn -> serves?(@names -- get(:down)) end)
+  end
+
+  defp execute(["split", side]) do
+    side = String.split(side, ",")
+    launch("partition #{Enum.join(side, " ")}")
+    settle(fn -> serves?(side -- get(:down)) and serves?(@names -- (side ++ get(:down))) end)
+  end
+
+  defp execute(["mend"]) do
+    launch("heal")
+    settle(fn -> serves?(@names -- get(:down)) end)
+  end
+
+  defp execute(["audit"]) do
+    execute(["final"])
+    expected = get(:acknowledged)
+    # Duplicate rooms merge shortly after their names do.
+    lost = if settle(fn -> count_lost(expected) == 0 end), do: 0, else: count_lost(expected)
+    update(:audit, fn {_, _, audits} -> {lost, length(expected), audits + 1} end)
+    report_load()
+  end
+
+  defp execute(_), do: raise("unknown command")
+
+  defp launch(request) do
+    say("launcher #{request}")
+    "launched " <> answer = String.trim(IO.gets(""))
+    if answer != "ok", do: raise(answer)
+  end
+
+  # --- players ----------------------------------------------
+
+  defp answer(player) do
+    room = Enum.random(@rooms)
+
+    case on(Enum.random(@names -- get(:down)), MergingRoom, :answer, [room, player, :b]) do
+      :got_it -> update(:acknowledged, &[{room, player} | &1])
+      _failure -> update(:failed, &(&1 + 1))
+    end
+  end
+
+  defp count_lost(expected) do
+    stored =
+      for room <- @rooms,
+          %MapSet{} = answers <- [on(hd(@names -- get(:down)), MergingRoom, :answers, [room])],
+          {player, :b} <- answers,
+          into: MapSet.new(),
+          do: {room, player}
+
+    Enum.count(expected, &(&1 not in stored))
+  end
+
+  # Printing inside the agent keeps the reports in order.
+  defp report_load do
+    Agent.get(__MODULE__, fn %{audit: {lost, audited, audits}} = state ->
+      say("load #{length(state.acknowledged)} #{state.failed} #{lost} #{audited} #{audits}")
+    end)
+  end
+
+  # --- observation ------------------------------------------
+
+  defp poll(name) do
+    with peers when is_list(peers) <- on(name, Node, :list, []),
+         pids when is_list(pids) <- on(name, Enum, :map, [@rooms, &:global.whereis_name/1]) do
+      peers = peers |> Enum.map(&short/1) |> Enum.sort()
+
+      rooms =
+        for {room, pid} <- Enum.zip(@rooms, pids),
+            is_pid(pid) and short(node(pid)) == name,
+            do: room
+
+      {old_peers, old_rooms} = get(:views)[name] || {nil, nil}
+      if peers != old_peers, do: say(Enum.join(["sees", name | peers], " "))
+      if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
+      update(:views, &Map.put(&1, name, {peers, rooms}))
+    end
+  end
+
+  defp connected?(side) do
+    views = get(:views)
+    Enum.all?(side, fn name -> views[name] && elem(views[name], 0) == side -- [name] end)
+  end
+
+  # Returns whether some nodes are connected only to each other, and run every room exactly once.
+  defp serves?(side) do
+    rooms = for {name, {_peers, rooms}} <- get(:views), name in side, room <- rooms, do: room
+    connected?(side) and Enum.sort(rooms) == Enum.sort(@rooms)
+  end
+
+  # Waits for a condition, and returns whether it became true in time.
+  defp settle(condition, since \\ now()) do
+    cond do
+      condition.() -> true
+      ms(since) > @settle_within_ms -> false
+      Process.sleep(@poll_every_ms) -> settle(condition, since)
+    end
+  end
+
+  defp repeat(every_ms, work) do
+    spawn_link(fn -> every_ms |> Stream.interval() |> Enum.each(work) end)
+  end
+
+  defp on(name, module, function, args) do
+    :erpc.call(:"#{name}@127.0.0.1", module, function, args, 10_000)
+  catch
+    _kind, _reason -> :failed
+  end
+
+  defp short(node), do: node |> to_string() |> String.split("@") |> hd()
+  defp get(key), do: Agent.get(__MODULE__, & &1[key])
+  defp put(key, value), do: update(key, fn _ -> value end)
+  defp update(key, change), do: Agent.update(__MODULE__, &Map.update!(&1, key, change))
+end
+
+Final.run()
