@@ -247,6 +247,7 @@ ADD = (
     "tui.cli.commands.compare:add",
     "tui.cli.commands.compare:add_pair_command",
     "talk.cli:add_overlay",
+    "talk.site.cli:add",
     "tui.cli.commands.run:add_maelstrom_command",
     "tui.cli.commands.guide:add",
 )

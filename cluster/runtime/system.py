@@ -5,7 +5,6 @@ from __future__ import annotations
 import errno
 import fcntl
 import os
-import resource
 from contextlib import suppress
 from typing import Final
 
@@ -18,6 +17,8 @@ _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOT
 
 def lower_soft_limit(limit: int, value: int) -> None:
     """Lower a soft limit to `value` if the system allows it. macOS rejects limits on memory."""
+    import resource  # The tutorial imports this module in a browser, which lacks `resource`.
+
     with suppress(OSError, ValueError):
         soft, hard = resource.getrlimit(limit)
         if soft == resource.RLIM_INFINITY or soft > value:
@@ -26,6 +27,8 @@ def lower_soft_limit(limit: int, value: int) -> None:
 
 def raise_open_file_limit() -> None:
     """Raise the soft limit on open files to `OPEN_FILES_WANTED`, as far as the hard limit allows."""
+    import resource
+
     with suppress(OSError, ValueError):
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         unlimited = hard == resource.RLIM_INFINITY

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -190,9 +190,6 @@ async def _check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -
 
 def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: bool) -> int:
     from talk.cli_files import check_writable, write_output_file
-    from talk.learn.check import has_passed, report_lines
-    from talk.learn.export import render_page
-    from talk.learn.recorder import FrameRowStore, RecordedLesson, record_lesson
 
     if path.suffix.lower() not in (".html", ".htm"):
         raise CommandError(f"cannot export to {path}: the name must end in .html.", EXIT_USAGE)
@@ -201,17 +198,26 @@ def _export_lessons(lessons: tuple[Lesson, ...], path: Path, *, real_processes: 
     check_writable(path)
 
     async def export() -> int:
-        library, recorded = FrameRowStore(), list[RecordedLesson]()
-        for lesson in lessons:
-            print_streaming_line(f"Recording lesson {lesson.number}: {lesson.title}")
-            backend = _create_backend(lesson, real_processes=real_processes)
-            recorded.append(await record_lesson(lesson, backend, library, SEED))
-            if not has_passed(recorded[-1].state):
-                print_streaming_line("\n".join(report_lines(recorded[-1].state)))
-                message = f"lesson {lesson.number} failed its check, so nothing was written."
-                raise CommandError(message, EXIT_FAILURE)
-        write_output_file(path, render_page(recorded, library, real_processes=real_processes))
+        write_output_file(path, await record_lessons_page(lessons, real_processes=real_processes))
         say(f"Wrote {path}.")
         return EXIT_OK
 
     return run_async(export())
+
+
+async def record_lessons_page(lessons: Iterable[Lesson], *, real_processes: bool) -> str:
+    """Record the lessons, and return the web page. Raise `CommandError` if a lesson fails."""
+    from talk.learn.check import has_passed, report_lines
+    from talk.learn.export import render_page
+    from talk.learn.recorder import FrameRowStore, RecordedLesson, record_lesson
+
+    library, recorded = FrameRowStore(), list[RecordedLesson]()
+    for lesson in lessons:
+        print_streaming_line(f"Recording lesson {lesson.number}: {lesson.title}")
+        backend = _create_backend(lesson, real_processes=real_processes)
+        recorded.append(await record_lesson(lesson, backend, library, SEED))
+        if not has_passed(recorded[-1].state):
+            print_streaming_line("\n".join(report_lines(recorded[-1].state)))
+            message = f"lesson {lesson.number} failed its check, so nothing was written."
+            raise CommandError(message, EXIT_FAILURE)
+    return render_page(recorded, library, real_processes=real_processes)

@@ -144,6 +144,7 @@ ARGUMENTS = {
     "compare": "--architecture masterless --for 14 --json",
     "pair": "missed-heartbeat --json",
     "overlay": "",
+    "site": "given.rec",
     "maelstrom": "echo",
     "help": "rooms",
     "completion": "bash",
@@ -164,8 +165,8 @@ def test_every_installed_command_runs(command: str, installed: Path, tmp_path: P
     line = f"{command} {ARGUMENTS.get(command, 'HOST:PORT')}"
     ran = run_installed(installed, line, tmp_path)
     expected = EXIT_UNREACHABLE if "HOST:PORT" in line else EXIT_OK
-    lacks_terminal_or_project = command in ("overlay", "mix")
-    assert ran.returncode == (EXIT_USAGE if lacks_terminal_or_project else expected), ran.stderr
+    lacks_its_input = command in ("overlay", "mix", "site")
+    assert ran.returncode == (EXIT_USAGE if lacks_its_input else expected), ran.stderr
 
 
 def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:

@@ -320,7 +320,9 @@ def _read_link(args: argparse.Namespace) -> Link | None:
     except LinkError as error:
         raise CommandError(f"invalid link: {error}", EXIT_USAGE) from None
     if link.lesson:
-        message = f"this link opens a lesson. Run `{args.prog} learn {link.lesson}` instead."
+        message = (
+            f"this link opens lesson {link.lesson}. To take a lesson, run `{args.prog} learn`."
+        )
         raise CommandError(message, EXIT_USAGE)
     return link
 

@@ -1,0 +1,144 @@
+"""Assembles the files of the site: the live page, its runtime, the recorded lessons and the manual."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import pickle
+import tempfile
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from hashlib import sha256
+from html import escape
+from pathlib import Path
+from string import Template
+from typing import Final
+
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.sim.interactive.commands import Play
+from cluster.sim.interactive.links import Link, simulator_fingerprint
+from cluster.sim.interactive.session import WatchSession
+from talk.deck.model import DeckError
+from talk.learn.cli import SEED, record_lessons_page
+from talk.learn.lesson import Lesson, open_lessons
+from talk.pictures.animations import AnimationPlayer, Film
+from talk.site.manual import build_manual
+from talk.site.runtime import pack_runtime
+from talk.site.vendor import Files, fetch, licence_notices, read_pins, require_program
+from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.draw.svg import frame_to_svg
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.view.model import ClusterView
+
+PAGE: Final = Path(__file__).with_name("page")
+VENDORED: Final = {
+    "pyodide": ("pyodide.mjs", "pyodide.asm.mjs"),
+    "@xterm/xterm": ("lib/xterm.js", "css/xterm.css"),
+    "@xterm/addon-fit": ("lib/addon-fit.js",),
+    "dejavu-fonts-ttf": ("ttf/DejaVuSansMono.ttf", "ttf/DejaVuSansMono-Bold.ttf"),
+}
+"""The files of each npm package that the site serves unchanged."""
+PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (64, 52)}
+"""The pictures that the page shows while it loads, with their columns and rows."""
+
+
+def site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
+    """Return the bundled lessons, followed by those in a teacher's directory."""
+    try:
+        own = open_lessons(directory) if directory is not None else ()
+    except DeckError as error:
+        raise CommandError(str(error), EXIT_USAGE) from None
+    bundled = open_lessons()
+    return (*bundled, *(replace(each, number=len(bundled) + each.number) for each in own))
+
+
+def build_site(lessons: Sequence[Lesson], report: Callable[[str], None]) -> Files:
+    """Return all files of the site. `report` receives a line for each step."""
+    node = require_program("node", "Install Node.js 18 or newer.")
+    with ThreadPoolExecutor() as pool:  # These two steps mostly wait for other processes.
+        live = pool.submit(live_page_files, node, lessons, report)
+        manual = pool.submit(manual_files, report)
+        files = live.result() | manual.result()
+    recorded = asyncio.run(record_lessons_page(lessons, real_processes=False))
+    return files | {"lessons.html": recorded.encode(), ".nojekyll": b""}
+
+
+def manual_files(report: Callable[[str], None]) -> Files:
+    report("Building the manual and the talk's hand-out")
+    with tempfile.TemporaryDirectory(prefix="site-") as directory:
+        build_manual(Path(directory))
+        paths = (path for path in sorted(Path(directory).rglob("*")) if path.is_file())
+        return {f"manual/{p.relative_to(directory).as_posix()}": p.read_bytes() for p in paths}
+
+
+def live_page_files(node: str, lessons: Sequence[Lesson], report: Callable[[str], None]) -> Files:
+    """Return `index.html` and its assets. The name of their directory is a hash of its content, so a
+    browser never combines the cached files of two builds.
+    """
+    packages = {pin: fetch(pin, report) for pin in read_pins()}
+    by_name = {pin.name: files for pin, files in packages.items()}
+    wheels = {
+        n: d for pin, files in packages.items() if pin.tool == "pip" for n, d in files.items()
+    }
+    report("Compiling the Python modules for the browser")
+    runtime = pack_runtime(
+        node, by_name["pyodide"], wheels | {"lessons.pickle": _pack_lessons(lessons)}
+    )
+    settings = {
+        "fingerprint": simulator_fingerprint(),
+        "sizes": {name: len(data) for name, data in runtime.items()},
+        "lock": json.loads(by_name["pyodide"]["pyodide-lock.json"]) | {"packages": {}},
+    }
+    assets = {f"{name}.bin": data for name, data in runtime.items()} | _pictures()
+    assets |= {path.name: path.read_bytes() for path in sorted(PAGE.iterdir())}
+    assets |= {Path(p).name: by_name[name][p] for name, paths in VENDORED.items() for p in paths}
+    # Not every web server knows the media type of .mjs files.
+    assets = {name.replace(".mjs", ".js"): data for name, data in assets.items()}
+    folder = f"assets/{sha256(b''.join(assets.values())).hexdigest()[:10]}"
+    page = Template(assets.pop("index.html").decode())
+    return {f"{folder}/{name}": data for name, data in assets.items()} | {
+        "index.html": page.substitute(
+            assets=folder, settings=escape(json.dumps(settings))
+        ).encode(),
+        "licenses.txt": licence_notices(packages).encode(),
+    }
+
+
+def _pack_lessons(lessons: Sequence[Lesson]) -> bytes:
+    """Serialize the parsed lessons, because a lesson can include other files. The overlay animation
+    is included, because a browser would need too long to simulate it.
+    """
+
+    async def simulate_animation() -> Film:
+        player = AnimationPlayer(SEED)
+        for lesson in lessons:
+            player.begin(lesson.deck)
+        return (await player.results())[0]
+
+    film = asyncio.run(simulate_animation())
+    return pickle.dumps((tuple(map(_without_local_path, lessons)), film), protocol=5)
+
+
+def _without_local_path(lesson: Lesson) -> Lesson:
+    """Remove the paths of this machine. The new path identifies the lesson in saved progress."""
+    path = Path(lesson.deck.path).resolve()
+    slides = tuple(replace(slide, path="") for slide in lesson.deck.slides)
+    deck = replace(lesson.deck, slides=slides, warnings=(), files=())
+    return replace(lesson, deck=replace(deck, path=f"/{path.parent.name}/{path.name}"))
+
+
+def _pictures() -> Files:
+    """Draw the Overview at the moment at which the live page starts."""
+    link, view = Link(), ClusterView()
+    session = WatchSession(link.setup)
+    while session.simulation.world.now < link.shown_from:
+        view = fold(view, session.handle_command(Play(link.shown_from, 3_600 * SECOND)).facts)
+    scene = Scene(view, link.shown_from, source="sim", exported=True)
+    return {
+        name: frame_to_svg(paint_screen("home", scene, *size)).encode()
+        for name, size in PICTURES.items()
+    }

@@ -1,0 +1,49 @@
+"""The `site` command. Its heavy modules are imported only when it runs."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from pathlib import Path
+
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.output import print_streaming_line, say
+from tui.cli.parser import Commands
+
+
+def add(commands: Commands) -> None:
+    text = "Build a static web site with the live cluster, the lessons and the manual"
+    parser = commands.add("site", site, text)
+    parser.epilog = "The build requires Node.js. The first build also downloads pinned packages with npm and pip."
+    parser.add_argument(
+        "directory",
+        type=Path,
+        metavar="DIR",
+        help="Directory to write the site to. Other files in it are kept",
+    )
+    parser.add_argument(
+        "--lessons",
+        type=Path,
+        metavar="DIR",
+        help="Directory with your own lessons, which follow the bundled ones",
+    )
+
+
+def site(args: argparse.Namespace) -> int:
+    from talk.site.build import build_site, site_lessons
+    from talk.site.output import check_free, write_site
+
+    directory: Path = args.directory
+    try:
+        if directory.exists() and not directory.is_dir():
+            raise CommandError(f"{directory} is not a directory.", EXIT_USAGE)
+        check_free(directory, ["index.html"])  # Report the most likely conflict before the build.
+        lessons = site_lessons(args.lessons)
+        files = build_site(lessons, print_streaming_line)
+        write_site(directory, files)
+    except OSError as error:
+        message = f"cannot build the site: {error.filename or directory}: {error.strerror}"
+        raise CommandError(message, EXIT_FAILURE) from None
+    say(f"Wrote {len(files)} files to {directory}. To preview the site, run:")
+    say(f"  python3 -m http.server --bind 127.0.0.1 --directory {shlex.quote(str(directory))}")
+    return EXIT_OK

@@ -1,0 +1,103 @@
+"""Packs Pyodide, the project and its dependencies into the three files that the page's worker loads.
+
+The worker unpacks the files, so their size and their media type don't depend on the web server.
+Pyodide's two files use gzip, which the browser can unpack. The app uses the stronger xz format.
+"""
+
+from __future__ import annotations
+
+import gzip
+import json
+import lzma
+import re
+import tempfile
+from io import BytesIO
+from pathlib import Path
+from typing import Final
+from zipfile import ZipFile, ZipInfo
+
+from talk.site.vendor import Files, cache_directory, run_tool
+
+ROOT: Final = Path(__file__).resolve().parents[2]
+STANDARD_LIBRARY: Final = "/lib/python314.zip"
+UNUSED: Final = re.compile(
+    r"""(
+    tui/(api|cli|engines/\w+|export|routes|web) | talk/(elixir|handout|presenter|stage/beam)
+    | cluster/(client|compiled|lab|runtime) | pygments/(formatters|lexers) | textual/(demo|widgets)
+    | _pyrepl | email | encodings | html | http | multiprocessing | sqlite3 | unittest | wsgiref
+    | xml | xmlrpc | logging | urllib
+    )/
+    | (_pydatetime|_pyio|argparse|bdb|configparser|doctest|ftplib|imaplib|mailbox|optparse|pdb
+    |pickletools|plistlib|poplib|pydoc|smtplib|tarfile)\.py
+    | .*(-linux-gnu\.so|\.pyi|\.scm|/RECORD|\.json)$""",
+    re.VERBOSE,
+)
+"""Matches the files that are left out, unless `precompile` finds that the page imports them."""
+_PRECOMPILE: Final = """
+const [directory, cache] = process.argv.slice(1);
+const { loadPyodide } = await import(`${directory}/pyodide/pyodide.mjs`);
+const pyodide = await loadPyodide({ env: { PYTHONPATH: "/app" } });
+pyodide.mountNodeFS("/app", `${directory}/app`);
+pyodide.mountNodeFS("/cache", cache);
+try {
+  pyodide.runPython("import sys; sys.path_importer_cache.clear(); from talk.site.precompile import main; main()");
+} catch (error) {
+  console.error(error.message);
+  process.exit(1);
+}
+"""
+
+
+def pack_runtime(node: str, pyodide: Files, extra: Files) -> Files:
+    """Return the compressed files, named as the worker requests them.
+
+    `node` is the path of Node.js, and `extra` has the files to install beside the project's packages.
+    """
+    app = extra | {
+        path.relative_to(ROOT).as_posix(): path.read_bytes()
+        for package in ("cluster", "tui", "talk")
+        for path in sorted((ROOT / package).rglob("*"))
+        if path.suffix in (".py", ".tsv") and "talk/elixir/" not in path.as_posix()
+    }
+    bytecode = _precompile(node, pyodide, app)
+    with ZipFile(BytesIO(pyodide["python_stdlib.zip"])) as source:
+        library = {name: source.read(name) for name in source.namelist() if name[-1] != "/"}
+    with ZipFile(stored := BytesIO(), "w") as archive:
+        for name, data in _select(library, STANDARD_LIBRARY, bytecode).items():
+            archive.writestr(ZipInfo(name), data)
+    app = _select(app, "/app", bytecode)
+    index = json.dumps({name: len(data) for name, data in app.items()}).encode()
+    files = {
+        "pyodide.asm.wasm": pyodide["pyodide.asm.wasm"],
+        "python_stdlib.zip": stored.getvalue(),
+    }
+    packed = {name: gzip.compress(data, 7, mtime=0) for name, data in files.items()}
+    filters = [{"id": lzma.FILTER_LZMA2, "pb": 0}]
+    return packed | {"app": lzma.compress(b"".join((index, b"\n", *app.values())), filters=filters)}
+
+
+def _precompile(node: str, pyodide: Files, app: Files) -> Files:
+    """Return the bytecode of the modules that the page imports, by the path of their source."""
+    cache = cache_directory() / "bytecode"
+    cache.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="site-") as directory:
+        for folder, files in (("pyodide", pyodide), ("app", app)):
+            for name, data in files.items():
+                path = Path(directory, folder, name)
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.write_bytes(data)
+        command = (node, "--input-type=module", "--eval", _PRECOMPILE, directory, str(cache))
+        run_tool("compile the Python modules with Node.js", *command, directory=directory)
+        compiled = json.loads(Path(directory, "app", "compiled.json").read_text("utf-8"))
+    return {source: (cache / target).read_bytes() for source, target in compiled.items()}
+
+
+def _select(files: Files, directory: str, bytecode: Files) -> Files:
+    """Replace the compiled files of a directory with their bytecode, and remove the unused ones."""
+    selected: Files = {}
+    for name, data in files.items():
+        if (code := bytecode.get(f"{directory}/{name}")) is not None:
+            selected[f"{name}c"] = code
+        elif not UNUSED.match(name):
+            selected[name] = data
+    return selected

@@ -1,0 +1,92 @@
+"""The tutorial inside the page. The page imports this module when the visitor first opens it."""
+
+from __future__ import annotations
+
+import pickle
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from talk.learn.app import TutorialApp
+from talk.learn.backends import PacedLessonBackend
+from talk.learn.card_text import card_sections, next_key_prompt
+from talk.learn.cli import SEED
+from talk.learn.lesson import Lesson
+from talk.learn.progress import CompletedLessons
+from talk.pictures.animations import Film
+from talk.site.bridge import PROGRESS_FILE, Page
+from talk.site.page_app import PageApp, PageStatus
+from tui.draw.themes import AppearanceOptions
+from tui.keys import BOUND
+from tui.names import Action
+from tui.scene import Scene
+
+
+@cache
+def load_lessons() -> tuple[Sequence[Lesson], Film]:
+    """Return the lessons that the build has parsed, and the animation that it has simulated."""
+    return pickle.loads(Path("/app/lessons.pickle").read_bytes())
+
+
+class PageTutorial(PageApp, TutorialApp):
+    def do(self, action: Action) -> None:
+        if action == "quit":
+            self.leave()
+        else:
+            super().do(action)
+
+    def press_button(self, name: str) -> None:
+        if name == "lessons":
+            self.in_menu = True
+        elif name == "next":
+            self._press_prompted_key()
+        else:
+            super().press_button(name)
+
+    def _press_prompted_key(self) -> None:
+        """Press the key that the card asks for. For a write, Enter fills in the whole command."""
+        key = self.status(self.displayed_scene()).prompt[0]
+        if not key or self.faults.busy or self.keys.operations.busy:
+            return
+        if self.command_line.line is not None:
+            self.command_line.key("enter", None)
+        else:
+            self.action_do(BOUND.get({"↑↓": "down", "w": "enter"}.get(key, key), "run"))
+
+    def status(self, scene: Scene) -> PageStatus:
+        status = replace(super().status(scene), mode="tutorial", live=True)
+        if self.in_menu:
+            lesson = self.menu.lesson
+            done = " Completed." if lesson.progress_id in self.completed.names else ""
+            entry = f"Lesson {lesson.number} of {len(self.lessons)}: {lesson.title}.{done}"
+            texts = (entry, "The up and down arrows choose a lesson.")
+            return replace(status, paragraphs=texts, prompt=("enter", "Open this lesson."))
+        if (session := self.session) is None or self._is_starting():
+            return status
+        state = session.state
+        paragraphs = (
+            "".join(text for text, _ in paragraph.text) + " (selected)" * paragraph.selected
+            for section in card_sections(state)
+            for paragraph in section
+        )
+        typed = scene.typing.text if scene.typing is not None else ""
+        return replace(
+            status,
+            lesson=state.lesson.number,
+            paragraphs=(state.step.title, *paragraphs),
+            prompt=next_key_prompt(state, session.activity_text, typed, scene.selected),
+        )
+
+
+def create_tutorial(page: Page, number: int, appearance: AppearanceOptions) -> PageTutorial:
+    """Create the tutorial. It starts the lesson with this number, or else shows the list."""
+    lessons, film = load_lessons()
+    first = next((lesson for lesson in lessons if lesson.number == number), None)
+    completed = CompletedLessons(
+        PROGRESS_FILE, lambda: page.send("progress", text=PROGRESS_FILE.read_text("utf-8"))
+    )
+    app = PageTutorial(lessons, first, lambda: PacedLessonBackend(SEED), completed, appearance)
+    app.animations.film = film
+    return app

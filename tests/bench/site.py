@@ -1,0 +1,122 @@
+"""Measures the site in Chromium, over loopback.
+
+    python -m tests.bench.site DIR [--rounds 3] [--only start,speed,memory] [--minutes 40]
+
+DIR is a folder that `masterless site` built. Prints one JSON line per figure.
+
+- `start`: The bytes that the page requests until its first live frame, after gzip, and the time to
+  that frame divided by the time to start unmodified Pyodide in a worker. Each load has a new browser.
+- `speed`: The simulated seconds per second that five nodes reach after a kill, at `:speed 100`.
+- `memory`: The size of Python's heap, while the simulation runs for `--minutes` simulated minutes
+  as fast as it can. The last quarter of the run must add at most 2%.
+"""
+
+from __future__ import annotations
+
+import argparse
+import asyncio
+import gzip
+import sys
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from time import monotonic
+
+from talk.site.output import write_site
+from talk.site.vendor import fetch, read_pins
+from tests.bench.figures import figure
+from tests.chromium import Browser, Page, chromium
+from tests.talk.site.hosting import (
+    LIVE,
+    click,
+    evaluate_in_worker,
+    run_command,
+    serve,
+    simulated_seconds,
+    wait_for,
+)
+
+BARE = {
+    "index.html": b"""<body><script>new Worker("bare.js", {type: "module"}).onmessage = () => {
+        performance.mark("live"); document.body.dataset.state = "live"; };</script>""",
+    "bare.js": b'import {loadPyodide} from "./pyodide.mjs"; await loadPyodide(); postMessage(0);',
+}
+
+
+@asynccontextmanager
+async def visit(site: Path, served: list[Path]) -> AsyncGenerator[tuple[Browser, Page]]:
+    with TemporaryDirectory(ignore_cleanup_errors=True) as profile:
+        async with serve(site, served) as url, chromium(Path(profile)) as browser:
+            page = await browser.open(url)
+            await wait_for(page, LIVE)
+            yield browser, page
+
+
+async def start_s(site: Path, served: list[Path]) -> float:
+    async with visit(site, served) as (_, page):
+        return await page.evaluate("performance.getEntriesByName('live')[0].startTime / 1000")
+
+
+async def measure_start(site: Path, rounds: int) -> bool:
+    ours, bare, served = list[float](), list[float](), list[Path]()
+    with TemporaryDirectory() as directory:
+        pyodide = next(pin for pin in read_pins() if pin.name == "pyodide")
+        write_site(Path(directory), fetch(pyodide, print) | BARE)
+        for _ in range(rounds):
+            bare.append(await start_s(Path(directory), []))
+            ours.append(await start_s(site, served))
+    size = sum(len(gzip.compress(path.read_bytes(), 6)) for path in set(served)) / 1e6
+    figure("first live frame", ours, "s")
+    figure("start of bare Pyodide", bare, "s")
+    ratios = [a / b for a, b in zip(ours, bare, strict=True)]
+    is_quick = figure("first live frame / bare Pyodide", ratios, "ratio", budget=1.4, worst=False)
+    return figure("transferred until the first live frame", [size], "MB", budget=10) and is_quick
+
+
+async def measure_speed(site: Path, rounds: int) -> bool:
+    speeds: list[float] = []
+    async with visit(site, []) as (browser, page):
+        await run_command(page, "speed 100")
+        for _ in range(rounds):
+            await click(page, "[data-button=kill]")
+            began, before = monotonic(), await simulated_seconds(browser)
+            await asyncio.sleep(3)
+            speeds.append((await simulated_seconds(browser) - before) / (monotonic() - began))
+            await click(page, "[data-button=undo]")
+            await asyncio.sleep(2)
+    figure("speed of five nodes during a failure", speeds, "times real time")
+    return min(speeds) >= 2
+
+
+async def measure_memory(site: Path, minutes: int) -> bool:
+    heap: list[float] = []
+    async with visit(site, []) as (browser, page):
+        began = await simulated_seconds(browser)
+        await run_command(page, "speed 100")
+        for eighth in range(1, 9):
+            while await simulated_seconds(browser) < began + minutes * 60 * eighth / 8:  # noqa: ASYNC110
+                await asyncio.sleep(1)
+            heap.append(await evaluate_in_worker(browser, "pyodide._module.HEAP8.length / 1e6"))
+            figure(f"heap after {minutes * eighth / 8:g} minutes", heap[-1:], "MB")
+    return figure("growth in the last quarter", [heap[-1] / heap[-3]], "ratio", budget=1.02)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("site", type=Path)
+    parser.add_argument("--rounds", type=int, default=3)
+    parser.add_argument("--minutes", type=int, default=40)
+    parser.add_argument("--only", default="start,speed,memory")
+    args = parser.parse_args()
+    parts = {
+        "start": lambda: measure_start(args.site, args.rounds),
+        "speed": lambda: measure_speed(args.site, args.rounds),
+        "memory": lambda: measure_memory(args.site, args.minutes),
+    }
+    kept = [asyncio.run(parts[name]()) for name in args.only.split(",")]
+    return 0 if all(kept) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

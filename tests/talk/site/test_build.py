@@ -1,0 +1,92 @@
+"""Tests of the parts of the site's build that need no browser and no download."""
+
+from __future__ import annotations
+
+import re
+from hashlib import sha256
+from pathlib import Path
+from zipfile import ZipFile
+
+import pytest
+
+import masterless
+from talk.site import vendor
+from talk.site.output import RECORD, write_site
+from talk.site.runtime import ROOT
+from talk.site.vendor import Pin, fetch, read_pins
+from tui.cli.errors import CommandError
+
+
+def contents(directory: Path) -> dict[str, bytes]:
+    files = (path for path in directory.rglob("*") if path.is_file() and path.name != RECORD)
+    return {str(path.relative_to(directory)): path.read_bytes() for path in files}
+
+
+def test_the_browser_gets_the_locked_version_of_each_wheel() -> None:
+    locked = dict(re.findall(r"(?m)^([\w-]+)==(\S+)", (ROOT / "requirements.lock").read_text()))
+    wheels = {pin.name: pin.version for pin in read_pins() if pin.tool == "pip"}
+    assert wheels == {name: locked[name] for name in wheels}
+
+
+def test_a_rebuild_deletes_only_its_own_unchanged_files(tmp_path: Path) -> None:
+    write_site(tmp_path, {"index.html": b"1", "old/a.js": b"a", "edited.js": b"b"})
+    (tmp_path / "CNAME").write_bytes(b"mine")
+    (tmp_path / "edited.js").write_bytes(b"mine")
+    write_site(tmp_path, {"index.html": b"2"})
+    assert contents(tmp_path) == {"index.html": b"2", "CNAME": b"mine", "edited.js": b"mine"}
+    assert not (tmp_path / "old").exists()
+
+
+def test_a_file_of_the_user_is_never_replaced(tmp_path: Path) -> None:
+    (tmp_path / "b").write_bytes(b"mine")
+    with pytest.raises(CommandError, match="not written by this command"):
+        write_site(tmp_path, {"a": b"1", "b": b"2"})
+    assert contents(tmp_path) == {"b": b"mine"}
+
+
+def test_nothing_outside_the_directory_is_written_or_deleted(tmp_path: Path) -> None:
+    site = tmp_path / "site"
+    site.mkdir()
+    (tmp_path / "outside").write_bytes(b"mine")
+    (site / RECORD).write_text(f"{sha256(b'mine').hexdigest()}  ../outside\n")
+    write_site(site, {"a": b"1"})
+    (site / "manual").symlink_to(tmp_path)
+    with pytest.raises(CommandError):
+        write_site(site, {"manual/new": b"1"})
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["outside", "site"]
+
+
+def test_a_download_is_verified_and_cached(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    with ZipFile(wheel := tmp_path / "a.whl", "w") as archive:
+        archive.writestr("a.py", "1")
+    monkeypatch.setattr(vendor, "cache_directory", lambda: tmp_path / "cache")
+    monkeypatch.setattr(vendor, "_download_command", lambda _pin: ["cp", str(wheel), "."])
+    pin, reports = Pin("pip", "a", "1", sha256(wheel.read_bytes()).hexdigest()), list[str]()
+    assert fetch(pin, reports.append) == fetch(pin, reports.append) == {"a.py": b"1"}
+    assert len(reports) == 1
+    (tmp_path / "cache" / pin.digest).write_bytes(b"damaged")
+    assert fetch(pin, reports.append) == {"a.py": b"1"}
+    with pytest.raises(CommandError, match="SHA-256"):
+        fetch(pin._replace(digest="0" * 64), reports.append)
+    assert [path.name for path in (tmp_path / "cache").iterdir()] == [pin.digest]
+
+
+@pytest.mark.parametrize("tool", ["npm", "pip"])
+def test_a_missing_tool_is_named(
+    tool: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(vendor, "find_spec", lambda _name: None)
+    with pytest.raises(CommandError, match=f"requires {tool}"):
+        fetch(Pin(tool, "a", "1", "0" * 64), print)
+
+
+def test_bad_arguments_are_reported_before_the_build(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "index.html").write_text("mine")
+    assert masterless.main(["site", str(tmp_path)]) == 2
+    assert masterless.main(["site", str(tmp_path / "index.html")]) == 2
+    assert masterless.main(["site", str(tmp_path / "new"), "--lessons", str(tmp_path)]) == 2
+    assert len(capsys.readouterr().err.splitlines()) == 3
+    assert contents(tmp_path) == {"index.html": b"mine"}
