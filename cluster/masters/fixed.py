@@ -122,6 +122,7 @@ class PrimaryPolicy(SingleMaster):
                 self._reject_expired(op)
                 continue
             suboperation = self._operations.open_background_copy(op)
+            suboperation.traced, suboperation.causes = op.traced, op.causes
             self._serving, self._suboperation = op, suboperation.number
             self._execute(suboperation)
         self._processing = False

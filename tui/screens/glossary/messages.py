@@ -36,6 +36,7 @@ ENTRIES: Final = (
       "The node that sends a request to the replicas and counts their responses.", screens=_FLOW),
     E(("replica",), "One of the nodes that store this key.", screens=_FLOW),
     E(("fallback",), "A node that stores a write as a hint while a replica is unavailable.", screens=_FLOW),
+    E(("worker",), "A node that stores keys for the master and serves only its requests.", screens=_FLOW),
     E(("put", "get", "delete"), "The client's operation, followed by its key.", screens=_BOTH),
     E(("write", "read"), "The coordinator asks a replica to store or to return the value.", screens=_FLOW),
     E(("forward", "fwd"), "A node that doesn't store a key passes the write to a replica, which coordinates it.", screens=_BOTH),

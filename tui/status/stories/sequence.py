@@ -180,9 +180,13 @@ class _OperationRowBuilder:
         self._hints: dict[NodeId, NodeId] = {}
         self._coordinator = story.about
         self._result: OperationFinished | None = None
+        self._workers: set[NodeId] = set()
+        """The nodes to which the master of the architecture `primary` passed the request."""
         for step in story.steps:
             match step.fact.payload:
-                case OperationStarted(owners=owners):
+                case MessageSent(kind="forward", to=to) if architecture == "primary":
+                    self._workers.add(to)
+                case OperationStarted(owners=owners) if step.fact.node not in self._workers:
                     self._owners, self._coordinator = owners, step.fact.node
                 case MessageSent(kind=kind, to=to) if kind in _FORWARDS:
                     if not self._arrows[step.id].lost:
@@ -202,6 +206,8 @@ class _OperationRowBuilder:
         roles = dict.fromkeys(written, "fallback" if masterless else "replica")
         roles |= dict.fromkeys(self._owners, "replica")
         roles |= dict.fromkeys(self._hints, "fallback")
+        if self._architecture == "primary":
+            roles = dict.fromkeys((*roles, *self._workers), "worker")
         roles[self._story.about] = "entry point"
         succeeded = self._result is not None and self._result.outcome in ("ok", "absent")
         if masterless or succeeded:
@@ -209,7 +215,7 @@ class _OperationRowBuilder:
         return roles
 
     def build_rows(self) -> Iterator[SequenceRow]:
-        decided = False
+        decided, working = False, set(self._workers)
         for step in self._story.steps:
             fact = step.fact
             match fact.payload:
@@ -217,6 +223,8 @@ class _OperationRowBuilder:
                     yield self._request_row(fact, request)
                 case MessageSent():
                     yield self._node_message_row(fact, self._arrows[fact.id], decided=decided)
+                case OperationFinished() if fact.node in working and not decided:
+                    working.remove(fact.node)  # The master reports the outcome.
                 case OperationFinished() as result:
                     if fact.node == self._coordinator:
                         decided = True
@@ -255,6 +263,14 @@ class _OperationRowBuilder:
             return replace(
                 row, labels=labels, role="warn", topic="Hinted handoff", explanation=text
             )
+        if arrow.kind == "forward" and arrow.to in self._workers and not arrow.lost:
+            text = (
+                f"The master {fact.node} passes the write to {arrow.to}, which stores the key.",
+            )
+            return replace(row, labels=("pass to the worker", "to worker", "fwd"), explanation=text)
+        if arrow.kind == "forwarded" and fact.node in self._workers and not arrow.lost:
+            text = (f"The worker {fact.node} returns the result to the master {arrow.to}.",)
+            row = replace(row, explanation=text)
         if arrow.kind in _RESULTS and self._result is not None:
             return replace(
                 row, labels=(self._result.outcome, "res"), role=_outcome_colour_role(self._result)
@@ -323,6 +339,7 @@ class _OperationRowBuilder:
         """
         relays = (*_FORWARDS, *_RESULTS)
         reached = {arrow.to for arrow in self._story.arrows if arrow.kind not in relays}
+        reached |= self._workers
         missing = [name for name in result.replicas if name != fact.node and name not in reached]
         if self._architecture == "masterless" or not missing:
             return

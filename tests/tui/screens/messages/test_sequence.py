@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import cache
+from itertools import pairwise
 
 import pytest
 from hypothesis import given
@@ -284,6 +285,24 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     rows = sequence_diagram_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
     assert sum("not traced" in row.labels for row in rows) == notes
+
+
+@pytest.mark.parametrize("entry", ["n1", "n2", "n3"])
+def test_a_write_under_primary_is_traced_to_the_worker_and_back(entry: str) -> None:
+    chosen = replace(DEMO.architecture, kind="primary", founders=("n1", "n2", "n3", "n4"))
+    world = World(4, seed=2, config=replace(DEMO, architecture=chosen))
+    world.run(4)
+    world.call(entry, PutRequest(b"cat", b"red", trace=True))
+    world.run(0.5)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    nodes = {name: replace(node, architecture="primary") for name, node in view.nodes.items()}
+    (story,) = operations(TraceIndex(view.trace), world.now)
+    diagram = sequence_diagram_of(story, replace(view, nodes=nodes))
+    path = ["", *dict.fromkeys((entry, "n1")), "n3"]
+    arrows = [(row.source, row.target) for row in diagram.rows if row.is_arrow]
+    assert arrows == list(pairwise(path + path[-2::-1]))
+    assert [row.source for row in diagram.rows if not row.is_arrow] == ["n1"]
+    assert diagram.roles["n1"] == "master"
 
 
 @pytest.mark.wording
