@@ -138,10 +138,12 @@ def number(value: float) -> str:
 
 
 def short_number(value: float) -> str:
-    """Format a number in about five characters, such as 3.6, 242, 1,204 or 38k."""
+    """Format a number in about five characters, such as 3.6, 242, 1,204 or 38k. An integer has no
+    decimal below 10.
+    """
     if value <= 0:
         return "0"
-    if value < 9.95:
+    if value < 9.95 and not isinstance(value, int):
         return f"{value:.1f}"
     if value < 9_999.5:
         return f"{value:,.0f}"
