@@ -124,7 +124,7 @@ def _step_html(lesson: Lesson, index: int, outcome: StepOutcome) -> str:
 def _question_html(step: LessonStep, name: str) -> str:
     answers = "".join(
         f'<label><input type="radio" name="{name}" value="{number}">'
-        f"<span>{_runs_html(choice.text)}</span></label>\n"
+        f"<kbd>{number + 1}</kbd><span>{_runs_html(choice.text)}</span></label>\n"
         for number, choice in enumerate(step.choices)
     )
     question = f'<fieldset aria-label="Your answer">\n{answers}</fieldset>\n' if answers else ""

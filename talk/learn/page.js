@@ -90,8 +90,12 @@ function prepareStep(section) {
 
 function playStep(section) {
   const reveal = () => {
-    for (const part of section.querySelectorAll(".result, .next")) part.hidden = false;
+    const result = section.querySelector(".result");
+    if (!result.hidden) return;
+    result.hidden = section.querySelector(".next").hidden = false;
     section.querySelector(".act").hidden = true;
+    result.focus({preventScroll: true});
+    result.scrollIntoView({block: "nearest"});
   };
   const action = `${section.id}-action`;
   if (section.dataset.acted && film?.clips[action]) return play(section, action, reveal);
@@ -108,6 +112,19 @@ function showSection() {
   playStep(shown);
 }
 
+// A digit chooses an answer, and Enter runs the step or opens the next one, as in the terminal.
+function handleKey(event) {
+  const step = document.querySelector(".step:not([hidden])");
+  if (!step || event.ctrlKey || event.altKey || event.metaKey || event.repeat) return;
+  if (/^[1-9]$/.test(event.key)) {
+    const answer = step.querySelectorAll("fieldset:enabled input")[event.key - 1];
+    answer?.focus();
+    answer?.click();
+  } else if (event.key === "Enter" && !event.target.closest("a, button")) {
+    step.querySelector(".act:not([hidden]), .next:not([hidden])").click();
+  }
+}
+
 async function unpack(text) {
   const bytes = Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
   return new Response(new Blob([bytes]).stream().pipeThrough(new DecompressionStream("deflate"))).json();
@@ -117,6 +134,7 @@ document.documentElement.classList.add("scripted");
 sections.forEach(prepareStep);
 markCompleted(completedLessons());
 addEventListener("hashchange", showSection);
+addEventListener("keydown", handleKey);
 narrow.addEventListener("change", () => redraw());
 showSection();
 unpack(document.getElementById("film").textContent).then(

@@ -19,10 +19,11 @@ from talk.learn.screen import (
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState
 from talk.pictures.animations import AnimationPlayer
-from tui.draw.frame import Frame
+from tui.draw.frame import Button, Frame, ink_at
 from tui.draw.panel import Box
 from tui.draw.svg import svg_element, text_runs
 from tui.draw.themes import Theme
+from tui.names import TAB_DIGITS
 from tui.scene import Scene
 from tui.screens.chrome.verdict_bar import paint_verdict
 from tui.status.stories.story_selection import EMPTY_SELECTION, update_saved_traces
@@ -31,11 +32,19 @@ from tui.view.stepping import StepView
 FRAME_US: Final = 500 * MS
 READING_US: Final = 3 * SECOND
 """Length of the recording of each page, in microseconds."""
-SIZES: Final = {"wide": (92, 22), "phone": (46, 26)}
+SIZES: Final = {"wide": (92, 30), "phone": (46, 26)}
 """The columns and rows of a picture, for each layout of the page."""
 
 ClipFrame = dict[str, list[int]]
 """One frame in each size, as indexes into `FrameRowStore.rows`."""
+
+
+def _erase_tab_digits(frame: Frame) -> None:
+    """Remove the shortcut digit from each panel's title, because the page has no tabs."""
+    titles = {Button(tab): digit for tab, digit in TAB_DIGITS.items()}
+    for hit in frame.hits:
+        if isinstance(hit.target, Button) and frame.row(hit.y)[hit.x + 1] == titles.get(hit.target):
+            frame.text(hit.x, hit.y, "──", ink_at(frame.inks[hit.y][hit.x - 1]).fg)
 
 
 class FrameRowStore:
@@ -58,6 +67,7 @@ class FrameRowStore:
                 paint_verdict(frame, scene, "home", None, "")
                 top = 2
             paint_step_diagram(frame, scene, Box(0, top, width, height + 1 - top), picture)
+            _erase_tab_digits(frame)
             clip_frame[name] = [self._row_index(frame, y) for y in range(1, height + 1)]
         return clip_frame
 

@@ -47,9 +47,14 @@ async def test_page_plays_a_step_at_desktop_and_phone_widths(tmp_path: Path) -> 
             await page.until(f"{step}?.querySelector('svg').textContent.includes('meow')")
             assert await page.evaluate(f"{step}.querySelector('.act').disabled")
             assert "Two replicas are left." not in await page.evaluate(f"{step}.innerText")
-            await page.evaluate(f"{step}.querySelector('label').click()")
-            await page.evaluate(f"{step}.querySelector('.act').click()")
+            assert "9 Who" not in await page.evaluate(f"{step}.querySelector('svg').textContent")
+            await page.press("2", "9", "1", "Enter")
             await page.until(f"{step}.innerText.includes('Two replicas are left.')")
             assert "running" in await page.evaluate(f"{step}.querySelector('svg').textContent")
             assert await page.evaluate("document.documentElement.scrollWidth") <= size[0]
+            for part in (".verdict:not([hidden])", ".next"):
+                box = f"{step}.querySelector('{part}').getBoundingClientRect()"
+                assert await page.evaluate(f"{box}.top >= 0 && {box}.bottom <= innerHeight"), part
+            await page.press("Enter")
+            await page.until("location.hash === '#lesson-1-3'")
             await page.close()
