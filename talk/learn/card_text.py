@@ -180,7 +180,8 @@ def _claim_paragraph(result: ClaimResult) -> Paragraph:
     if result.state != "held":
         text = f"Expected: {result.text}. Measured: {value or 'no value'}."
         return Paragraph([(text, "")], ("✕ ", "bad"))
-    figure = "" if value.isdecimal() else f" ({value})"  # A bare number would add nothing.
+    # The claim's text often counts something else than its measure does, so counts are omitted.
+    figure = f" ({value})" if result.unit and value else ""
     return Paragraph([(result.text, ""), (figure, "muted")], ("✓ ", "good"))
 
 
