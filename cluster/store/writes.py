@@ -250,10 +250,10 @@ class Writes:
         if op.answered:
             self._operations.close(op)
             return
-        detail = (
-            op.last_error
-            or f"only {len(op.done)} of {max(op.w, 1)} required replicas acknowledged the write in "
-            "time"
+        detail = op.last_error or (
+            f"only {len(op.done)} of {op.w} required replicas acknowledged the write in time"
+            if op.w  # Only the node that applies the write counts acknowledgements.
+            else "the write was forwarded, but no replica responded in time"
         )
         context = op.earlier_context or op.versions.context
         response = WriteResponse("maybe written", tuple(op.done), op.primaries, context, 0, detail)

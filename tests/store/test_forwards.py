@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from cluster.inputs import Received
 from cluster.messages import Forward, Forwarded, Packet, PutRequest, Refusal, WriteResponse
 from cluster.store.ring import partition_of
@@ -33,3 +35,16 @@ def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None
     answer = world.replies[request]
     assert isinstance(answer, WriteResponse)
     assert answer.outcome == "maybe written"
+
+
+@pytest.mark.wording
+def test_timeout_of_a_forwarded_write_does_not_invent_a_quorum() -> None:
+    world = World(5)
+    world.until(world.agreed, 10)
+    owners = world.owners(b"cat")
+    entry = next(name for name in world.hosts if name not in owners)
+    for owner in owners:
+        world.cut(owner, entry)
+    answer = world.call(entry, PutRequest(b"cat", b"v"))
+    assert isinstance(answer, WriteResponse)
+    assert answer.detail == "the write was forwarded, but no replica responded in time"
