@@ -325,7 +325,7 @@ def describe_network_split(
             operations = "reads and writes" if reads == quorum else "writes"
             short = f"{with_verb(unable, 'rejects', 'reject')} {operations}"
             rest = f"; {with_verb(able[0], 'is', 'are', 8)} available" if able else ""
-            detail = f"which need a quorum of {quorum}{rest}"
+            detail = f"whose default quorum is {quorum}{rest}"
             statements.insert(
                 0,
                 statement("split-service", short, subcode="no-quorum", nodes=unable, detail=detail),
