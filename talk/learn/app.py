@@ -361,6 +361,9 @@ class TutorialApp(MasterlessApp):
     def frame(self, scene: Scene, width: int, height: int) -> Frame:
         if width < SMALLEST[0] or height < SMALLEST[1]:
             return super().frame(scene, width, height)
+        scene = replace(
+            scene, simulated_nodes=bool(self.session and self.session.backend.simulated)
+        )
         if self.in_menu:
             return self._menu_frame(scene, width, height)
         if self.session is None or self._is_starting():

@@ -8,8 +8,14 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from cluster.values.members import NodeId
-from talk.learn.card_text import Paragraph, Section, card_sections, next_key_prompt
-from talk.learn.state import LessonState
+from talk.learn.card_text import (
+    Paragraph,
+    Section,
+    card_sections,
+    next_key_prompt,
+    outcome_paragraphs,
+)
+from talk.learn.state import LessonState, StepOutcome
 from tui.draw.frame import Button, Frame, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.screens.panels.wrapping import wrap
@@ -108,6 +114,10 @@ def paint_card(
     sections = card_sections(state)
     area, prompt = inner.split_bottom(prompt_rows)
     pages = paginate(sections, area.width, area.height - roomy)
+    if state.has_open_challenge and state.latest_operation is not None:
+        latest = outcome_paragraphs(StepOutcome(operations=(state.latest_operation,)))
+        extended = paginate([*sections, latest], area.width, area.height - roomy)
+        pages = extended if len(extended) == len(pages) else pages  # It never gets its own page.
     page = min(page, len(pages) - 1)
     top = area.y + (roomy and len(pages[page]) + 2 <= area.height)
     for y, line in enumerate(pages[page], start=top):

@@ -1,7 +1,8 @@
 """The panels that explain consistent hashing: a key's address, the scores, and what a join moves.
 
 The owners in these panels come from the ring that the nodes report. The option `before=5` compares
-that ring with the one that its first five members would compute.
+that ring with the one that its first five members would compute, and `without=n2` with the one that
+the nodes would compute after n2 left.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ def paint_address_panel(frame: Frame, scene: Scene, box: Box, options: Mapping[s
     )
     for y, key in enumerate(filter(None, (options.get("beside"), options.get("key"))), inner.y + 1):
         number, partition = key_hash(key.encode()), partition_of(key.encode(), ring.partitions)
-        text = f"{key:<6} {number:>10}  {number / 2**32:>8.0%}  {partition:>9}"
+        text = f"{key:<6} {number:#010x}  {number / 2**32:>8.0%}  {partition:>9}"
         frame.text(inner.x, y, fit(text, inner.width), "title")
 
 
@@ -48,7 +49,10 @@ def paint_hashing_panel(
     count = int(text) if (text := options.get("before", "")).isdecimal() else 0
     members = ring.members[: count or None]
     before = build_ring(members, ring.partitions, ring.replicas, RingConfig().load_slack).owners
-    after = [[ring.members[index] for index in owners] for owners in ring.owners]
+    after: Owners = [[ring.members[index] for index in owners] for owners in ring.owners]
+    if (gone := options.get("without")) in ring.members and len(ring.members) > ring.replicas:
+        rest = tuple(member for member in ring.members if member != gone)
+        after = build_ring(rest, ring.partitions, ring.replicas, RingConfig().load_slack).owners
     sheet = Frame(box.width, box.height)
     if name in ("scores", "ranking"):
         key = options.get("key", "")
@@ -100,6 +104,7 @@ def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after
     header = "".join(f" {name:<5}" for name in ring.members)
     frame.text(left, inner.y, fit(header, inner.right - left), "title", bold=True)
     first = partition_of(key.encode(), ring.partitions)
+    remaining = {name for owners in after for name in owners}
     for row, y in enumerate(range(inner.y + 1, inner.bottom)):
         partition = (first + row) % ring.partitions
         label = fit(f"{partition:>2} {'' if row else key}", _LABEL_WIDTH - 1)
@@ -111,6 +116,8 @@ def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after
         for name, score in list(scores.items())[: max(0, inner.right - left) // 6]:
             if name in owners:
                 x = frame.text(x, y, f"[{score:>2}]  ", "good", bold=True)
+            elif after and name not in remaining:
+                x = frame.text(x, y, " --   ", "faint")
             elif score > lowest:
                 x = frame.text(x, y, f"({score:>2})  ", "warn")
             else:

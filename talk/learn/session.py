@@ -158,6 +158,7 @@ class LessonSession:
     def _judge_challenge(self) -> None:
         """End the challenge as soon as all of its claims are true together."""
         self.state.goals = goals = tuple(map(_current_state, self.performance.claim_results))
+        self.state.latest_operation = next(reversed(self.operations), None)
         if all(goal.state == "held" for goal in goals):
             self.state.end_action(StepOutcome(goals, self.operations[-1:]))
 

@@ -46,6 +46,8 @@ class LessonState:
         self.outcomes: dict[int, StepOutcome] = {}
         self.goals: tuple[ClaimResult, ...] = ()
         """The current state of each claim of an open challenge."""
+        self.latest_operation: KeyOperation | None = None
+        """The reader's latest finished read or write during an open challenge."""
         self.hint = 0
         """The number of the challenge's hint that is shown, from 1, or 0 for none."""
         self.detour = ""

@@ -95,7 +95,12 @@ async def test_challenge_is_solved_on_the_step_screen_after_an_undo(tmp_path: Pa
         steps = reader.app.steps
         while steps.view and getattr(steps.view.choice, "kind", "") != "reply":
             await reader.press("enter")
-        await reader.press("enter", "backspace", "x", "space", "colon", *"get cat", "enter")
+        await reader.press("enter", "backspace", "x", "space", "1")
+        await reader.until(lambda: reader.state.latest_operation)
+        wide = reader.app.frame(reader.app.displayed_scene(), 120, 36)
+        assert "◆ Outcome unknown" in "".join(wide.lines())
+        assert "SIMULATED" in reader.screen
+        await reader.press("colon", *"get cat", "enter")
         await reader.until(lambda: "Solved." in reader.screen)
     assert CompletedLessons(tmp_path / "progress").names == {LESSONS[11].progress_id}
 

@@ -36,6 +36,8 @@ def playback_indicator(scene: Scene) -> PlaybackIndicator:
         label, role = " FROZEN ", "frozen"
     elif scene.simulated is not None:
         label, role = scene.simulated.label, "notice"
+    elif scene.simulated_nodes:
+        label, role = "SIMULATED", "notice"
     elif scene.live and not is_route_down(scene.view):
         label, role = f"{glyphs.alive} LIVE", "good"
     else:
