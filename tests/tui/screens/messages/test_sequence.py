@@ -302,7 +302,7 @@ def test_a_write_under_primary_is_traced_to_the_worker_and_back(entry: str) -> N
     arrows = [(row.source, row.target) for row in diagram.rows if row.is_arrow]
     assert arrows == list(pairwise(path + path[-2::-1]))
     assert [row.source for row in diagram.rows if not row.is_arrow] == ["n1"]
-    assert diagram.roles["n1"] == "master"
+    assert diagram.roles[NodeId("n1")] == "master"
 
 
 @pytest.mark.wording
