@@ -146,7 +146,7 @@ def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
         reserve = 0 < index < len(notes) - 1
         if y + len(lines) + reserve > box.bottom:
             if y < box.bottom and index:
-                frame.text(box.x, y, f"and {len(notes) - index} more", "faint")
+                frame.text(box.x, y, f"and {counted(len(notes) - index, 'more note')}", "faint")
             return
         for line in lines:
             frame.text(box.x, y, line, role)
