@@ -69,7 +69,9 @@ def parse_step(text: str) -> StepCommand:
     if verb is None:
         raise ValueError(f"unknown step command {name!r}; use one of: {', '.join(STEP_SYNTAX)}")
     nth = 1
-    if words and verb in (*MESSAGE_VERBS, "fire") and re.fullmatch(r"#[1-9]\d{0,3}", words[-1]):
+    if words and verb in (*MESSAGE_VERBS, "fire") and re.fullmatch(r"#-?\d+", words[-1]):
+        if not re.fullmatch(r"#[1-9]\d{0,3}", words[-1]):
+            raise ValueError(f"{verb} takes a position from #1 to #9999")
         nth = int(words.pop()[1:])
     if len(words) not in _WORD_COUNTS.get(verb, (0,)):
         raise ValueError(f"{verb} takes {STEP_SYNTAX[verb][0] or 'no argument'}")

@@ -115,6 +115,7 @@ class ManualRequests:
         call = self._calls[number] = Call(
             request.label, request.key, is_get, world.now + TIMEOUT_US
         )
+        call.node, call.prepares = request.node, not is_get
         self._stepper.follow(call)
         if request.node not in world.hosts:
             self._finish(number, None)
@@ -132,7 +133,7 @@ class ManualRequests:
             if request.increments:
                 write_id = derive_write_id(request.value) if request.value else None
                 put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
-            self._open[number] = world.takes(request.node)
+            self._open[number], call.prepares = world.takes(request.node), False
             ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))

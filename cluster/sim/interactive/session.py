@@ -69,7 +69,7 @@ from cluster.sim.options import draw_options
 from cluster.sim.schedules import generate_faults
 from cluster.sim.simulator import EPOCH_US, FAULT_SOURCE, START, World
 from cluster.sim.stepping.gate import StepRefusedError
-from cluster.sim.stepping.stepper import Stepper
+from cluster.sim.stepping.stepper import NODES_MAX, Stepper
 from cluster.sim.stepping.undo import Checkpoints
 from cluster.values.faults import LastingFault
 from cluster.values.members import Claim, MemberState, NodeId
@@ -213,6 +213,9 @@ class WatchedWorld:
 
     def _perform(self, action: UserAction) -> str:
         if isinstance(action, StepCommand):
+            if action.verb == "step" and not self.done and len(self.world.hosts) <= NODES_MAX:
+                # A cluster that is still forming would reject every read and write.
+                self.world.run(max(self.world.now, START + WORKLOAD_START_US))
             return self.stepper.perform(action)
         if isinstance(action, ManualFault):
             return self.stepper.inject(action.verb, lambda: self.acts.perform(action))

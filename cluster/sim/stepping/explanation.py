@@ -56,8 +56,8 @@ def _closed_connections(events: StepEvents) -> Iterable[str]:
 
 
 def _other_losses(events: StepEvents) -> Iterable[str]:
-    for flight in events.sent:
-        if flight.fate == "dropped":
+    for flight in events.ended:
+        if flight.ruled:
             yield f"{flight.name} was dropped as you chose"
     followed = (f for f in events.ended if f.fate == "lost" and f.followed)
     if lost := [flight for flight in followed if not _was_on(flight, events.closures)]:

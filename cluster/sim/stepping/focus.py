@@ -35,6 +35,10 @@ class Call(Struct, eq=False):
     """The time at which the client gives up."""
     result: str = ""
     """What the client learned, as the rest of a sentence. Empty while the client waits."""
+    node: str = ""
+    """The node that the client talks to."""
+    prepares: bool = False
+    """Whether a write still waits for the read that fetches its causal context."""
 
     def finish(self, response: object, *, write_sent: bool) -> None:
         """Record the result. Without a response, a write that was sent might have been applied."""
@@ -182,6 +186,10 @@ class Focus:
             return f"{'has ended' if latest.started else 'was not sent'}{view}"
         if latest is None or latest.result:
             return latest.result if latest else ""
+        if (host := self._world.hosts.get(latest.node)) is not None and host.paused:
+            return f"waits for {latest.node}, which is paused"
+        if latest.prepares:
+            return "waits for the read of its causal context"
         for _, op in self._operations():
             missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:

@@ -56,6 +56,8 @@ class Flight(Struct, eq=False):
     arrived_at: int = 0
     epoch: int = 0
     """The boot epoch of the node that sent the message to another node."""
+    ruled: bool = False
+    """Whether an earlier command dropped the message when it arrived."""
 
     @property
     def label(self) -> str:
@@ -127,11 +129,7 @@ class MessageGate:
         matching message is waiting, `drop` and `hold` apply to the next one that arrives.
         """
         verb = command.verb
-        for name in (command.sender, command.receiver):
-            if name not in (ANY, CLIENT, *self.world.hosts):
-                raise StepRefusedError(f"there is no node {name!r}")
-        if command.sender == command.receiver != ANY:
-            raise StepRefusedError("the sender and the receiver must differ")
+        self.check(command)
         self.open()
         self.discard_undeliverable()
         found = self.waiting(command)[command.nth - 1 :]
@@ -152,9 +150,24 @@ class MessageGate:
         self.release()
         return f"delivered {flight.name}"
 
+    def check(self, command: StepCommand) -> None:
+        """Reject a command that names an unknown node, or that no message can ever match."""
+        sender, receiver, kind = command.sender, command.receiver, command.kind
+        for name in (sender, receiver):
+            if name not in (ANY, CLIENT, *self.world.hosts):
+                raise StepRefusedError(f"there is no node {name!r}")
+        if sender == receiver != ANY:
+            raise StepRefusedError("the sender and the receiver must differ")
+        for name, verb, own in ((sender, "sends", "request"), (receiver, "receives", "reply")):
+            if name == CLIENT and kind not in (ANY, own):
+                raise StepRefusedError(f"the client {verb} only the kind {own}")
+            if name not in (ANY, CLIENT) and kind == own:
+                raise StepRefusedError(f"only the client {verb} a {own}")
+
     def _add_rule(self, command: StepCommand) -> str:
         kind = "message" if command.kind == ANY else command.kind
         wanted = f"{kind} from {party(command.sender)} to {party(command.receiver)}"
+        wanted += f" for the key {command.key}" if command.key else ""
         if command.verb == "deliver" or command.nth > 1:
             raise StepRefusedError(f"no such {wanted} is waiting" if self.waiting() else NONE_WAITS)
         if len(self._rules) >= RULES_MAX:
@@ -248,6 +261,7 @@ class MessageGate:
         flight.fate, flight.arrived_at = "waiting", self.world.now
         if rule := next((rule for rule in self._rules if flight.matches(rule)), None):
             self._rules.remove(rule)
+            flight.ruled = rule.verb == "drop"
             if rule.verb == "drop":
                 self._drop(flight)
                 return

@@ -131,6 +131,7 @@ class Stepper:
         return self._sentence
 
     def _check_probe(self, command: StepCommand) -> None:
+        self.gate.check(command)
         names = {command.sender, command.receiver}
         if len(names) < 2 or not names <= self._world.hosts.keys():
             raise StepRefusedError("probe needs two different nodes, as in probe n1 n2")
@@ -145,6 +146,7 @@ class Stepper:
         return f"waited {(world.now - started_at) / 1e6:.2f} s for {probe.label}"
 
     def _fire(self, command: StepCommand) -> str:
+        self.gate.check(command)
         timers = [timer for timer in self._focus.timers() if command.sender in (ANY, timer.node)]
         if len(timers) < command.nth:
             raise StepRefusedError("no such timer is pending")

@@ -139,6 +139,38 @@ def test_rejected_command_changes_nothing(line: str) -> None:
     assert (simulation.stepper.state(), simulation.done, simulation.world.digest()) == before
 
 
+def test_command_that_can_never_match_is_rejected() -> None:
+    simulation = stepping()
+    for line in ("drop client n1 write", "hold n1 n2 reply", "drop n1 * request", "hold * client ack"):  # fmt: skip
+        with pytest.raises(FaultRefusedError, match="the client"):
+            play(simulation, line)
+    with pytest.raises(FaultRefusedError, match="no node 'n9'"):
+        play(simulation, "fire n9")
+    for position in ("#0", "#-1", "#10000"):
+        with pytest.raises(ValueError, match="position"):
+            parse_step(f"drop n1 n2 write {position}")
+
+
+def test_step_mode_waits_until_the_cluster_has_formed() -> None:
+    simulation = WatchedWorld(Setup(1, 5))
+    state = play(simulation, "step; put n1 cat new")
+    while state.messages:
+        state = play(simulation, "deliver")
+    assert state.progress == "succeeded"
+    assert [replica.values for replica in state.replicas] == [("new",)] * 3
+
+
+def test_sentence_explains_a_wait_and_the_effect_of_an_earlier_choice() -> None:
+    simulation = stepping()
+    assert "for the key dog" in play(simulation, "drop n1 n2 write dog").sentence
+    state = play(simulation, "pause n4; put n4 cat new")
+    assert state.sentence.endswith("waits for n4, which is paused.")
+    state = play(simulation, "pause n5; put n3 cat new")
+    assert state.progress == "waits for the read of its causal context"
+    state = play(simulation, "drop * * ping; fire client")
+    assert re.search(r"the ping from n\d to n\d was dropped as you chose", state.sentence)
+
+
 @pytest.mark.parametrize(
     "text", ["step", "fire n1 #2", "probe n1 n2", "drop * client reply cat #3"]
 )

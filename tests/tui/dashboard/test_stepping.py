@@ -48,8 +48,11 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
         assert state.sentence in text
         assert all(f"{m.sender} → {m.receiver}" in text for m in state.messages)
         assert all(f"│ {replica.node} " in "\n".join(lines) for replica in state.replicas)
-        for size in ((40, 12), (60, 20), (120, 36), (200, 60)):
-            assert "STEP" in paint_screen("flow", scene, *size).lines()[1]
+        for size in ((40, 12), (100, 12), (40, 30), (60, 18), (60, 20), (120, 36), (200, 60)):
+            lines = paint_screen("flow", scene, *size).lines()
+            assert "STEP" in lines[1]
+            for first in state.messages[:1]:
+                assert any(f"▸{first.sender} → {first.receiver}" in row for row in lines), size
 
 
 @pytest.mark.slow

@@ -19,6 +19,8 @@ from tui.view.stepping import StepView
 SENTENCE_ROWS_MAX: Final = 5
 _SIDE_COLUMNS: Final = (38, 44)
 """Width of the list of choices on a narrow and on a wide terminal."""
+_FULL_SIZE_MIN: Final = (60, 15)
+"""Smallest width and height of the body that has room for all panels."""
 _WIDE: Final = 110
 _TALL: Final = 27
 """Height of the body from which the replicas get a row of panels of their own."""
@@ -27,10 +29,22 @@ _TALL: Final = 27
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, steps = Frame(width, height), scene.stepping
     assert steps is not None
-    box = _paint_sentence(frame, body_box(width, height), steps.state, titled=True)
-    side = min(_SIDE_COLUMNS[width >= _WIDE], width)
+    body = body_box(width, height)
+    if width < _FULL_SIZE_MIN[0] or body.height < _FULL_SIZE_MIN[1]:
+        paint_compact(frame, scene, body)
+    else:
+        _paint_panels(frame, scene, steps, body)
+    paint_tab_row(frame, scene, "flow")
+    paint_banner(frame, steps)
+    paint_timeline_and_footer(frame, scene, "flow")
+    return frame
+
+
+def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> None:
+    box, width = _paint_sentence(frame, body, steps.state, titled=True), body.width
+    side = _SIDE_COLUMNS[width >= _WIDE]
     replica_rows = min(len(steps.state.replicas) + 2, box.height // 2) * bool(steps.state.replicas)
-    if body_box(width, height).height >= _TALL:
+    if body.height >= _TALL:
         box, replicas = box.split_bottom(replica_rows)
         left, right = box.split_left(width - side)
     else:
@@ -41,16 +55,17 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     choices, selected = right.split_bottom(min(12, right.height // 2))
     paint_choices(frame, scene, steps, choices)
     paint_selected(frame, steps, selected)
-    paint_tab_row(frame, scene, "flow")
-    paint_banner(frame, steps)
-    paint_timeline_and_footer(frame, scene, "flow")
-    return frame
 
 
 def paint_compact(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw only the choices, the replicas and the last step, for a box of about 80 by 11 cells."""
+    """Draw only the choices, the replicas and the last step, for a box of about 80 by 11 cells.
+    A narrow box has no room for the replicas.
+    """
     if (steps := scene.stepping) is not None:
         box = _paint_sentence(frame, box, steps.state, titled=False)
+        if box.width < _FULL_SIZE_MIN[0]:
+            paint_choices(frame, scene, steps, box)
+            return
         left, right = box.split_left(box.width // 2)
         paint_choices(frame, scene, steps, left)
         paint_replicas(frame, scene, steps.state, right)
