@@ -188,6 +188,8 @@ class MasterlessApp(App[int]):
         if self._final_state is not None:
             view, shown = self._final_state.view, self._final_state.now
         selection, appearance = self.state.selection, self.state.appearance
+        # After an undo in step mode, the history starts again at the restored view.
+        has_history = self.feed.playback.timeline.count or self.steps.view is not None
         return Scene(
             view=view,
             now=shown,
@@ -210,7 +212,7 @@ class MasterlessApp(App[int]):
             source=self.options.title,
             simulated=self.feed.simulation.state() if self.feed.simulation is not None else None,
             compare=self.compare.state,
-            line=self.feed.playback.line(now) if self.feed.playback.timeline.count else None,
+            line=self.feed.playback.line(now) if has_history else None,
             filter=self.command_line.filter,
             scroll=selection.scroll,
             typing=self.command_line.line or self.keys.inspector.line,

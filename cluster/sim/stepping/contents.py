@@ -63,6 +63,8 @@ def summarize(body: object) -> str:
             return f"{format_key(body.key)} = {format_values(body.versions)}"
         case m.ReplicaRead():
             return format_key(body.key)
+        case m.ReplicaValue() if not values_of(body.versions):
+            return "(none)"
         case m.ReplicaValue() | m.ReadResponse():
             return format_values(body.versions)
         case m.WriteResponse():

@@ -16,7 +16,7 @@ from cluster.store.operations import Operation
 from cluster.store.ring import partition_of
 from cluster.values.members import NodeId
 from cluster.values.steps import CLIENT, StepReplica, StepTimer
-from cluster.values.versions import EMPTY, Versions, includes_versions
+from cluster.values.versions import EMPTY, Versions, includes_versions, was_ever_written
 
 _PROBE_TIMERS = {
     "ping": "{node} asks others to probe {target}",
@@ -194,6 +194,8 @@ class Focus:
             missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:
                 continue
+            if self._searches(op):
+                return "has found no value, and waits for the other nodes"
             if missing > 0:
                 return (
                     f"waits for {missing} more {'value' if reads else 'ack'}{'s' * (missing > 1)}"
@@ -201,6 +203,16 @@ class Focus:
             if self._world.config.architecture.kind == "majority" and not op.relayed_to:
                 return "waits for acks from a majority"
         return "has no result yet"
+
+    def searching_nodes(self) -> set[str]:
+        """Return the nodes whose read asks more than R nodes, because it has found no value."""
+        return {host.name for host, op in self._operations() if self._searches(op)}
+
+    def _searches(self, op: Operation) -> bool:
+        asks_all = op.values and op.pending and not op.candidates and not op.answered
+        exceeds_quorum = len(op.values) + len(op.pending) > op.w
+        reads = isinstance(op.request, GetRequest)
+        return bool(reads and asks_all and exceeds_quorum and not was_ever_written(op.versions))
 
     # --- replicas --------------------------------------------------------------------------------
 

@@ -172,6 +172,9 @@ class Stepper:
         self.gate.discard_undeliverable()
         notes = [note for key, old in before.items() for note in self._disk_changes(key, old)]
         events.changes[:0] = [(note.node, note.text) for note in notes]
+        readers = {flight.sender for flight in events.sent if flight.kind == "read"}
+        for node in sorted(readers & focus.searching_nodes()):
+            events.changes.append((node, "looked beyond R nodes because it had found no value"))
         self._history = [*self._history, *notes, *events.sent][-HISTORY_MAX:]
         ended = (call for call in focus.calls if call.result and call not in finished)
         events.results = [f"{call.label} {call.result}" for call in ended]

@@ -77,10 +77,10 @@ def test_a_shared_run_gives_the_same_facts() -> None:
 
 
 def test_step_choices_apply_in_order_whatever_their_times() -> None:
-    session = opened("#nodes=3&rooms=0&answers_per_s=0&at=9&do=3+step&do=4+put+n1+k+v&do=5+deliver")
+    session = opened("#nodes=3&rooms=0&answers_per_s=0&at=9&do=4+step&do=5+put+n1+k+v&do=6+deliver")
     facts, until = play(session, 9), session.simulation.world.now
     assert len(session.actions) == 3
-    assert until < START + 4 * SECOND
+    assert until < START + 5 * SECOND
     again = opened(f"#{format_link(Link(QUIET, session.actions, until))}")
     assert play(again, 9) == facts
     assert not session.handle_command(StepCommand("run")).refused

@@ -160,6 +160,19 @@ def test_step_mode_waits_until_the_cluster_has_formed() -> None:
     assert [replica.values for replica in state.replicas] == [("new",)] * 3
 
 
+def test_read_of_a_missing_key_explains_why_it_asks_more_than_r_nodes() -> None:
+    simulation = stepping()
+    assert "beyond R" not in play(simulation, "get n4 cat; deliver").sentence
+    state = play(simulation, "back; back; get n4 dog; deliver")
+    sentences, labels = [state.sentence], set()
+    while state.messages:
+        labels.update(message.label for message in state.messages)
+        state = play(simulation, "deliver")
+        sentences.append(state.sentence)
+    assert sum("looked beyond R nodes because it had found no value" in s for s in sentences) == 1
+    assert "value (none)" in labels
+
+
 def test_sentence_explains_a_wait_and_the_effect_of_an_earlier_choice() -> None:
     simulation = stepping()
     assert "for the key dog" in play(simulation, "drop n1 n2 write dog").sentence

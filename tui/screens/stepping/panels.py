@@ -19,7 +19,7 @@ from tui.view.text_width import text_width
 
 HOW_TO_START: Final = (
     "Press w to write a key, or type :get KEY or :probe n1 n2. "
-    "A read or a write goes through the selected node."
+    "A read or a write goes through the selected node, if it is running."
 )
 
 
