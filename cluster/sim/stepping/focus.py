@@ -186,7 +186,7 @@ class Focus:
             return f"{'has ended' if latest.started else 'was not sent'}{view}"
         if latest is None or latest.result:
             return latest.result if latest else ""
-        if (host := self._world.hosts.get(latest.node)) is not None and host.paused:
+        if (host := self._world.hosts.get(NodeId(latest.node))) is not None and host.paused:
             return f"waits for {latest.node}, which is paused"
         if latest.prepares:
             return "waits for the read of its causal context"
