@@ -84,7 +84,8 @@ async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
             await see(pilot, lambda: app.feed.view is view)
             assert source.now == now
             line = app.displayed_scene().line
-            assert line is not None and line.begin >= view.at
+            assert line is not None
+            assert line.begin >= view.at
             await pilot.press("space")
             await see(pilot, lambda: app.steps.view is None and source.now > now)
     finally:
