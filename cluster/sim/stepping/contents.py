@@ -63,10 +63,9 @@ def summarize(body: object) -> str:
             return f"{format_key(body.key)} = {format_values(body.versions)}"
         case m.ReplicaRead():
             return format_key(body.key)
-        case m.ReplicaValue() if not values_of(body.versions):
-            return "(none)"
         case m.ReplicaValue() | m.ReadResponse():
-            return format_values(body.versions)
+            is_empty = isinstance(body, m.ReplicaValue) and not values_of(body.versions)
+            return "(none)" if is_empty else format_values(body.versions)
         case m.WriteResponse():
             return "ok" if body.outcome == "ok" else "outcome unknown"
         case m.Refusal():
