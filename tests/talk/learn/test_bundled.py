@@ -21,6 +21,10 @@ from talk.learn.session import LessonSession
 from talk.learn.state import LessonState, StepOutcome
 from tests.talk.learn.support import short_lesson
 from tui.cli.manual_pages import page_files
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+from tui.screens.observed.picture import paint_cluster_panel
 from tui.view.key_operation import KeyOperation
 from tui.view.text_width import text_width
 
@@ -165,3 +169,12 @@ async def test_example_in_the_manual_passes() -> None:
     )
     state = await run_lesson(read_lesson(example, "example.md"), SimulatedLessonBackend(1))
     assert has_passed(state)
+
+
+@pytest.mark.slow
+async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead() -> None:
+    backend, sessions = SimulatedLessonBackend(1), list[LessonSession]()
+    await run_lesson(LESSONS[5], backend, on_tick=sessions.append)
+    view, frame = sessions[-1].performance.view, Frame(36, 11)
+    paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
+    assert "1 or none up" in frame.lines()[-1]

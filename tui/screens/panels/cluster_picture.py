@@ -62,6 +62,7 @@ from tui.status.state.sides import network_sides, one_way_cuts
 from tui.status.state.system import engine_info
 from tui.view.format import counted, joined, listed, share_of_keys, short_number, slot_percent
 from tui.view.memo import IdentityCache
+from tui.view.text_width import text_width
 
 _ROLES: Final = {Health.FULL: "band", Health.DEGRADED: "warn", Health.CRITICAL: "bad"}
 _WEIGHTS: Final[dict[Health, Weight]] = {
@@ -454,12 +455,14 @@ def legend(
     """Return the entries for the bottom border of the panel in `box`, most important first."""
     state, glyphs = ring_state(scene), SETS[scene.glyphs]
     marks = marks_legend(summary, box.inset(1, 1))
-    entries = ring_conflict_legend(scene) + [
+    colours = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in summary.entries
         if entry.partitions and not (marks and entry.short == _ELSEWHERE)
     ]
-    entries += marks
+    if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
+        colours.reverse()  # The worst states come last, and must not be the ones that are left out.
+    entries = ring_conflict_legend(scene) + colours + marks
     line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
         entries.append([(glyphs.crown, "title"), (f" {master_term(scene)}", "muted")])
