@@ -461,7 +461,7 @@ def legend(
         if entry.partitions and not (marks and entry.short == _ELSEWHERE)
     ]
     if sum(text_width(text) + 1 for entry in colours for text, _ in entry) > box.width - 3:
-        colours.reverse()  # The worst states come last, and must not be the ones that are left out.
+        colours.sort(key=lambda entry: entry[0][1] != "bad")  # Red must never be left out.
     entries = ring_conflict_legend(scene) + colours + marks
     line = legend_swatch(Arc("band", "line"), scene.glyphs)
     if has_masters(scene):
