@@ -22,6 +22,7 @@ from contextlib import asynccontextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from time import monotonic
+from typing import Any
 
 from talk.site.output import write_site
 from talk.site.vendor import fetch, read_pins
@@ -30,10 +31,8 @@ from tests.chromium import Browser, Page, chromium
 from tests.talk.site.hosting import (
     LIVE,
     click,
-    evaluate_in_worker,
     run_command,
     serve,
-    simulated_seconds,
     wait_for,
 )
 
@@ -50,7 +49,27 @@ async def visit(site: Path, served: list[Path]) -> AsyncGenerator[tuple[Browser,
         async with serve(site, served) as url, chromium(Path(profile)) as browser:
             page = await browser.open(url)
             await wait_for(page, LIVE)
+            # A worker answers DevTools only after its page has attached to it.
+            await page.send(
+                "Target.setAutoAttach", autoAttach=True, waitForDebuggerOnStart=False, flatten=True
+            )
             yield browser, page
+
+
+async def evaluate_in_worker(browser: Browser, expression: str) -> Any:
+    """Evaluate JavaScript in the only web worker that runs the dashboard."""
+    targets = (await browser.send("Target.getTargets"))["targetInfos"]
+    (worker,) = (each for each in targets if each["type"] == "worker")
+    options = {"targetId": worker["targetId"], "flatten": True}
+    session = (await browser.send("Target.attachToTarget", options))["sessionId"]
+    result = await browser.send("Runtime.evaluate", {"expression": expression}, session)
+    await browser.send("Target.detachFromTarget", {"sessionId": session})
+    assert "exceptionDetails" not in result, result
+    return result["result"].get("value")
+
+
+async def simulated_seconds(browser: Browser) -> float:
+    return await evaluate_in_worker(browser, "Number(site.app.source.now) / 1e6")
 
 
 async def start_s(site: Path, served: list[Path]) -> float:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from aiohttp import web
 
-from tests.chromium import Browser, Page
+from tests.chromium import Page
 
 PREFIX: Final = "/courses/cs-101/"
 LIVE: Final = "document.body?.dataset.state === 'live'"
@@ -59,19 +59,3 @@ async def click(page: Page, selector: str) -> None:
 
 async def run_command(page: Page, command: str) -> None:
     await page.press(":", *("Space" if char == " " else char for char in command), "Enter")
-
-
-async def evaluate_in_worker(browser: Browser, expression: str) -> Any:
-    """Evaluate JavaScript in the only web worker that runs the dashboard."""
-    targets = (await browser.send("Target.getTargets"))["targetInfos"]
-    (worker,) = (each for each in targets if each["type"] == "worker")
-    options = {"targetId": worker["targetId"], "flatten": True}
-    session = (await browser.send("Target.attachToTarget", options))["sessionId"]
-    result = await browser.send("Runtime.evaluate", {"expression": expression}, session)
-    await browser.send("Target.detachFromTarget", {"sessionId": session})
-    assert "exceptionDetails" not in result, result
-    return result["result"].get("value")
-
-
-async def simulated_seconds(browser: Browser) -> float:
-    return await evaluate_in_worker(browser, "Number(site.app.source.now) / 1e6")
