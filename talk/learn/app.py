@@ -155,15 +155,14 @@ class TutorialApp(MasterlessApp):
         backend = self._new_backend()
         if lesson.needs_simulator and not backend.simulated:
             backend = PacedLessonBackend(1)
-        self.session = LessonSession(lesson, backend)
+        self.session = LessonSession(
+            lesson, backend, FactForwarder(self.feed.facts.extend, self.reset_history)
+        )
         views = (step.view for step in lesson.steps if step.view is not None)
         shows_steps = any(view.options.get("panel") == "steps" for view in views)
         self.state.step_screen = "home" if shows_steps else "flow"
         title = "sim" if self.session.backend.simulated else "lesson"
         self.options = replace(self.options, title=title)
-        self.session.performance.listeners.append(
-            FactForwarder(self.feed.facts.extend, self.reset_history)
-        )
         self.state.selection, self.keys.followed_key, self._position = Selection(), "", ()
 
     def _sync_with_lesson_page(self) -> None:

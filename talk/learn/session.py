@@ -70,10 +70,16 @@ class LessonSession:
     time.
     """
 
-    def __init__(self, lesson: Lesson, backend: LessonBackend) -> None:
+    def __init__(
+        self, lesson: Lesson, backend: LessonBackend, listener: FactForwarder | None = None
+    ) -> None:
         self.state = LessonState(lesson)
         self.backend = backend
         self.performance = Performance(lesson.deck, backend, unattended=True)
+        if (
+            listener is not None
+        ):  # With eager tasks, a simulated cluster starts before this returns.
+            self.performance.listeners.append(listener)
         self.copies: dict[str, tuple[KeyCopy, ...]] = {}
         """What each node stores for the key of the step on the screen."""
         self._poll: asyncio.Task[None] | None = None
