@@ -52,8 +52,10 @@ class PageTutorial(PageApp, TutorialApp):
             return
         if self.command_line.line is not None:
             self.command_line.key("enter", None)
+        elif not self.in_menu and self.session and self.session.state.next_action == "choose":
+            self.action_do("next_node")
         else:
-            self.action_do(BOUND.get({"↑↓": "down", "w": "enter"}.get(key, key), "run"))
+            self.action_do("run" if key == "w" else BOUND.get(key, "run"))
 
     def status(self, scene: Scene) -> PageStatus:
         status = replace(super().status(scene), mode="tutorial", live=True)
