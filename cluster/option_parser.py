@@ -5,8 +5,8 @@ from __future__ import annotations
 import argparse
 from typing import Any, Final
 
-NEWER_OPTIONS: Final = ("--restored", "--json-errors")
-"""Options that share a prefix with an option of an earlier release."""
+NEWER_OPTIONS: Final = ("--replicas", "--restored", "--json-errors")
+"""Options that share a prefix with an older option of the same command, the oldest first."""
 
 
 class OptionParser(argparse.ArgumentParser):
@@ -29,4 +29,5 @@ class OptionParser(argparse.ArgumentParser):
             for match in matches
             if match[1] == match[0].option_strings[-1] and match[1] not in NEWER_OPTIONS
         ]
-        return older or matches
+        newer = [match for name in NEWER_OPTIONS for match in matches if match[1] == name]
+        return older or newer[:1] or matches

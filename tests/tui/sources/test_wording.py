@@ -67,7 +67,7 @@ SCENARIOS = {
 }
 VERDICTS = {
     "healthy": "Healthy: 3 nodes are running and connected.",
-    "members not polled": "Unverified: could not check health on s2 and s3: no report was received.",
+    "members not polled": "Unverified: could not check health on s2 and s3: their addresses were not given.",
     "addresses not given": "Unverified: could not check health on s2 and s3: their addresses were not given.",
     "connection closed": "Unverified: could not check health on s3: no response. s3 stopped responding; its peers consider it alive.",
     "refuses": "s3 refuses connections (1.0 s); no peer suspects it yet.",

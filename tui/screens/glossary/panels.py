@@ -94,7 +94,7 @@ ENTRIES: Final = (
       screens=_COMPARE),
     E(("total",), "The sum over all nodes.", screens=("plots",)),
     E(("2 masters",), "The time for which two nodes both acted as master (split brain).", screens=_COMPARE),
-    E(("moved",), "The share of partition replicas that moved to another node. A replica counts at every move, so the share can exceed 100%.", screens=_COMPARE),
+    E(("moved",), "Replica moves, as a share of all partition replicas. Repeated moves can make it exceed 100%.", screens=_COMPARE),
     E(("seed",), "The seed of the simulation's random numbers. The same seed repeats the same run.",
       screens=_COMPARE),
     E(("simulated",), "The same code runs in virtual time. The live cluster is not affected.",
