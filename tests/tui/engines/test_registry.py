@@ -16,4 +16,5 @@ def test_no_module_imports_the_package_of_another_system() -> None:
             i for module in modules for i in graph.find_modules_that_directly_import(module)
         }
         # `tui.compat` has the adapters' functions that only earlier releases call.
-        assert importers <= modules | graph.find_descendants("tui.compat")
+        # `tui.sources.beam` polls the nodes of `mix`, which are always Erlang nodes.
+        assert importers <= modules | graph.find_descendants("tui.compat") | {"tui.sources.beam"}
