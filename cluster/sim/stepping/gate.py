@@ -99,7 +99,7 @@ class Closure(Struct, frozen=True):
     nodes: tuple[str, str]
     timed_out: bool
     noticed_by: tuple[str, ...]
-    """The nodes that were told at once. A paused node is told when it resumes."""
+    """The nodes that noticed at once. A paused node notices when it resumes."""
 
 
 class MessageGate:
