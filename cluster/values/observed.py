@@ -64,6 +64,10 @@ class SystemTraits(Struct, frozen=True, array_like=True):
     """Whether the reported traffic includes messages that polling causes, in an unknown amount."""
     needs_addresses: bool = False
     """Whether members don't announce where they can be polled, so that the user must list them."""
+    launched: bool = False
+    """Whether masterless runs the nodes and injects their faults, as `mix` does. Such a cluster has
+    no address for other commands.
+    """
 
 
 class RingTerms(Struct, frozen=True, array_like=True):

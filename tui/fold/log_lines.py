@@ -53,6 +53,7 @@ from cluster.facts import (
     TopicPublished,
     TreeCompared,
     TreeRebuilt,
+    WindowClosed,
     WindowTried,
     WorkloadCounted,
     WritesDiscarded,
@@ -203,6 +204,13 @@ def describe_process_state(
         return None
     problem = " refuses connections" if fact.node == OBSERVER else "'s process exited"
     return Phrase(f"{payload.subject}{problem}", "warn")
+
+
+def describe_lost_connection(payload: WindowClosed, *_: object) -> Phrase | None:
+    """Return the log line for a lost connection. A finding explains a deliberate disconnection."""
+    if payload.failure == "would-harm":
+        return None
+    return Phrase(payload.why or f"The HTTP connection to {payload.subject} closed")
 
 
 def describe_connection_check(payload: WindowTried, *_: object) -> Phrase | None:

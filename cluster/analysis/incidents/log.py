@@ -248,6 +248,8 @@ def _reported_sides(incidents: tuple[Incident, ...], cluster: ObservedCluster, f
     match fact.payload:
         case FaultInjected(kind="partition"):
             return sides_by_faults(cluster)
+        case FaultInjected(kind="isolate", subject=name) if cluster.node(name).external:
+            return sides_by_faults(cluster)  # The opinions of such nodes never open a split.
         case FaultInjected(kind="isolate") | FaultHealed() if is_split:
             return sides_by_faults(cluster)
         case MemberChanged(claim=claim) if claim.state is not MemberState.DEAD:

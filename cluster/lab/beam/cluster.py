@@ -61,7 +61,7 @@ def is_elixir_installed() -> bool:
 
 
 def unsupported_fault_message(order: FaultOrder) -> str:
-    return f"BEAM nodes do not support `{order}`. Use kill, pause, isolate, cut, split or slow."
+    return f"`{order}` is not supported. Use kill, pause, isolate, cut, split or slow."
 
 
 class BeamLab(Lab):

@@ -54,6 +54,10 @@ class BeamNetwork(LabLinks):
         self._connections: set[asyncio.Task[None]] = set()
         self._faults_changed = asyncio.Condition()
 
+    @property
+    def has_cuts(self) -> bool:
+        return bool(self._cuts.acts)
+
     async def port_mapper(self, node: NodeId | None) -> int:
         """Return the port of a node's port mapper. With None, return the one for observers."""
         return await self._listen(node, partial(self._serve_port_mapper, node))

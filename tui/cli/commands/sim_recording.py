@@ -129,7 +129,13 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
     """
     from cluster.values.faults import ORDERS
     from cluster.values.members import NodeId
-    from tui.commands import InjectFault, InvalidCommandError, PressKey, parse_command
+    from tui.commands import (
+        InjectFault,
+        InvalidCommandError,
+        PressKey,
+        UnknownCommandError,
+        parse_command,
+    )
     from tui.view.model import ClusterView, NodeView
 
     view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, names)})
@@ -142,6 +148,8 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
                 return ORDERS[action], []
             case _:
                 reason = "this command does not inject a fault"
+    except UnknownCommandError:
+        reason = "unknown fault. Examples are kill, start, pause, isolate, cut, split and heal."
     except InvalidCommandError as error:
         reason = str(error)
     raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", EXIT_USAGE)

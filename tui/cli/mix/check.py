@@ -93,7 +93,10 @@ class Check:
         """Return the reason for a failure, or an empty string."""
         timeline = self._timeline
         if not await self._settles(max(self._timeout_s, SETTLE_TIMEOUT_S)):
-            return "The cluster did not settle after its start, so no fault was injected."
+            reason = timeline.describe_obstacle()
+            return (
+                f"The cluster did not settle after its start, so no fault was injected: {reason}."
+            )
         timeline.began, timeline.is_reporting = clock.now(), True
         self._on_settled(timeline.began)
         for step in steps:
@@ -111,9 +114,8 @@ class Check:
             await asyncio.sleep(step.hold_s)
             if step.settles:
                 if not await self._settles(self._timeout_s):
-                    return (
-                        f"The cluster did not settle within {self._timeout_s:g} s of `{command}`."
-                    )
+                    limit = f"{self._timeout_s:g} s of `{command}`"
+                    return f"The cluster did not settle within {limit}: {timeline.describe_obstacle()}."
                 self._on_settled(clock.now())
         return ""
 
@@ -140,7 +142,7 @@ class Check:
         return CheckResult(
             not error,
             error,
-            [Alarm(a.code, a.subcode, describe_alarm(a)) for a in timeline.alarms.values()],
+            [Alarm(a.code, a.subcode, describe_alarm(a)) for a in timeline.alarms],
             timeline.missing,
             list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
             self._session.lab.beam.tick_s or OTP_TICK_S,

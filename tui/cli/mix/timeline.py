@@ -12,6 +12,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.engines.poll import Poll
 from tui.fold.fold import fold
+from tui.sources.recovery_tracker import down_nodes
 from tui.status.health.findings import findings
 from tui.view.model import ClusterView
 
@@ -47,7 +48,9 @@ class Timeline:
         self.view = ClusterView()
         self.began = now
         self.is_reporting = False
-        self.alarms: dict[tuple[str, str], Finding] = {}
+        self.alarms: list[Finding] = []
+        self._announced: dict[tuple[str, str], list[Finding]] = {}
+        """The alarms that were reported and not yet cleared, by code and subcode."""
         self._on_event = on_event
         self._hosts: dict[_Name, tuple[NodeId, ...]] = {}
         self._registered_at: dict[_Name, int] = {}
@@ -65,6 +68,14 @@ class Timeline:
     @property
     def has_settled(self) -> bool:
         return self._polled_at - self.quiet_since >= QUIET_US
+
+    def describe_obstacle(self) -> str:
+        """Return the main reason why the cluster hasn't settled, without a final period."""
+        if missing := [(process.registry, process.name) for process in self.missing]:
+            return f"{_describe_names(missing)} never came back"
+        if self.alarms:
+            return self.alarms[0].impact
+        return "nodes were unresponsive, or connections or names kept changing"
 
     def report(self, kind: EventKind, text: str, now: int) -> None:
         if self.is_reporting:
@@ -87,8 +98,8 @@ class Timeline:
             return
         self._polled_at = poll.at
         self._compare_processes(poll)
-        self._compare_alarms(now)
         members = poll.evidence.members if poll.evidence else ()  # This omits nodes that have left.
+        self._compare_alarms(down_nodes(poll).union(poll.silent).intersection(members), now)
         is_unknown = poll.named_processes is None or not poll.silent.keys().isdisjoint(members)
         is_duplicated = any(len(hosts) > 1 for hosts in self._hosts.values())
         is_pending = any(finding.alarm for finding in poll.pending)
@@ -102,13 +113,30 @@ class Timeline:
             text = f"{fact.node} {'connected to' if is_alive else 'lost'} {peer}."
             self.report("connected" if is_alive else "disconnected", text, fact.at)
 
-    def _compare_alarms(self, now: int) -> None:
-        before = self.alarms
-        self.alarms = {(f.code, f.subcode): f for f in findings(self.view, now) if f.alarm}
-        for key in sorted(before.keys() - self.alarms.keys()):
-            self.report("cleared", f"Cleared: {before[key].impact}.", now)
-        for key in sorted(self.alarms.keys() - before.keys()):
-            self.report("alarm", f"Alarm: {describe_alarm(self.alarms[key])}", now)
+    def _compare_alarms(self, absent: frozenset[NodeId], now: int) -> None:
+        """Report each alarm once, and clear it in the same words when none of its kind remains.
+
+        The alarm about an absent member ends when the member responds, not when its process starts.
+        """
+        self.alarms = [finding for finding in findings(self.view, now) if finding.alarm]
+        current: dict[tuple[str, str], list[Finding]] = {}
+        for alarm in self.alarms:
+            # The node that notices a lost connection first disagrees, but isn't at fault.
+            if alarm.subcode != "members-differ":
+                current.setdefault((alarm.code, alarm.subcode), []).append(alarm)
+        for kind in sorted(self._announced.keys() - current.keys()):
+            nodes = (name for alarm in self._announced[kind] for name in alarm.nodes)
+            if kind[0] != "member-away" or absent.isdisjoint(nodes):
+                for alarm in self._announced.pop(kind):
+                    self.report("cleared", f"Cleared: {alarm.impact}.", now)
+        for kind, alarms in sorted(current.items()):
+            announced = self._announced.setdefault(kind, [])
+            for alarm in alarms:
+                named = {name for each in announced for name in each.nodes}
+                is_new = len(announced) < len(alarms) or not named.issuperset(alarm.nodes)
+                if is_new and all(each.impact != alarm.impact for each in announced):
+                    announced.append(alarm)
+                    self.report("alarm", f"Alarm: {describe_alarm(alarm)}", now)
 
     def _compare_processes(self, poll: Poll) -> None:
         if poll.named_processes is None:

@@ -24,7 +24,7 @@ from tui.view.format import with_verb
 
 BOOT_WAIT_S: Final = 10.0
 """Seconds to stay disconnected from a booting node whose progress no peer can read."""
-_REASON: Final = "masterless connects after the boot, so that no hash ring adds it"
+_REASON: Final = "the inspector waits for the boot, to stay out of hash rings"
 
 
 class BootingError(ErlangError):

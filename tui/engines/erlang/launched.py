@@ -4,21 +4,43 @@ from __future__ import annotations
 
 from random import Random
 from secrets import randbits
+from typing import Final
 
 from msgspec.structs import replace
 
 from cluster.lab.beam.cluster import BeamLab
 from cluster.lab.beam.options import LOOPBACK
+from cluster.values.findings import Finding
 from cluster.values.members import NodeId
+from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import PORT_LABEL, SHELL_LABEL
 from tui.engines.erlang.adapter import ErlangAdapter
 from tui.engines.erlang.boot import BootProgress
 from tui.engines.erlang.dist.transport import Transport
 from tui.engines.poll import Poll, PolledNode
 
+_HEAL: Final = "heal the network"
+_SYMPTOMS: Final = ("links-missing", "views-differ", "owners-disagree", "member-away")
+"""Codes of the alarms that a cut link or a paused node explains."""
+
+
+def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cuts: bool) -> Poll:
+    """Advise ending an injected fault, instead of searching for a cause or treating a symptom."""
+
+    def advise(finding: Finding) -> Finding:
+        resume = [f"resume {name}" for name in finding.nodes if name in paused]
+        step = " and ".join(resume) or _HEAL * has_cuts
+        if not (step and finding.alarm and finding.code in _SYMPTOMS):
+            return finding
+        return replace(finding, next_step=step, first_step="", short_step="")
+
+    return replace(poll, findings=tuple(map(advise, poll.findings)))
+
 
 class LaunchedAdapter(ErlangAdapter):
     """Polls the nodes of a `BeamLab` that has started, and follows the nodes that join or leave."""
+
+    info = replace(ErlangAdapter.info, traits=SystemTraits(checks_quorum=True, launched=True))
 
     def __init__(self, lab: BeamLab) -> None:
         self._lab = lab
@@ -38,7 +60,9 @@ class LaunchedAdapter(ErlangAdapter):
             if member and node.process is not None and member.boot.is_awaiting_boot:
                 member.boot.record_relayed_progress(BootProgress(False, False, (), 0))
         poll = await super().look(every_us)
-        return replace(poll, rows={n: self._with_access(n, row) for n, row in poll.rows.items()})
+        poll = replace(poll, rows={n: self._with_access(n, row) for n, row in poll.rows.items()})
+        paused = {node.name for node in known if node.process is not None and node.process.paused}
+        return with_fault_advice(poll, paused, has_cuts=self._lab.network.has_cuts)
 
     def _with_access(self, name: NodeId, row: PolledNode) -> PolledNode:
         if name not in self._lab.ports:

@@ -15,6 +15,7 @@ from tui.screens.observed.table import Cell, Column, paint_table
 from tui.screens.panels.parts import hidden, matches_filter, visible_names
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import ProcessList, list_named_processes
+from tui.status.state.system import has_left
 from tui.view.format import counted
 
 _COUNT_ROWS_MAX: Final = 8
@@ -36,7 +37,8 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) 
     twice = Counter(
         p.node for p in processes.processes if (p.registry, p.name) in processes.duplicates
     )
-    everyone = sorted({*scene.view.nodes, *counts}, key=natural_order)
+    members = (name for name in scene.view.nodes if not has_left(scene.view, name))
+    everyone = sorted({*members, *counts}, key=natural_order)
     rows = box.height - 3
     names = visible_names(everyone, scene.selected, rows + (len(everyone) > rows + 1))
     more = [[(counted(len(everyone) - len(names), "more node"), "muted")]]
@@ -62,7 +64,10 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     matching = [
         process
         for process in processes.processes
-        if scene.selected in (None, process.node)
+        if (
+            scene.selected in (None, process.node)
+            or (process.registry, process.name) in processes.duplicates
+        )
         and matches_filter(scene.filter, f"{process.registry} {process.name} {process.node}")
     ]
     rows = max(0, box.height - 3)
@@ -76,11 +81,12 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     legend: list[StyledText] = [[(note, "muted")] for note in notes if note]
     twice = len(processes.duplicates)
     status = f"{glyphs.no} {counted(twice, 'duplicate name')}"
+    selection = f"on {scene.selected}" + ", and duplicates" * bool(twice)
     inner = paint_panel(
         frame,
         box,
         "Named processes",
-        subtitle=f"on {scene.selected}" if scene.selected else f"{total:,} in the cluster",
+        subtitle=selection if scene.selected else f"{total:,} in the cluster",
         status=[status if twice else f"{glyphs.yes} no duplicates"],
         status_role="bad" if twice else "good",
         legend=legend,

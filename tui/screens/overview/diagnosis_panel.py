@@ -33,7 +33,7 @@ from tui.status.state.observed import (
     shown_ring,
     skipped_text,
 )
-from tui.status.state.system import engine_info
+from tui.status.state.system import engine_info, is_launched
 from tui.status.text.external_systems import remedies
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
@@ -104,7 +104,10 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     hidden = len(rows) - (box.height - 2)
     if hidden > 0 and alarms:
         rows = list(_rows(scene, _shortened(scene, alarms, width, box.height - 2), width))
-    more = first_fitting(("The status command prints the rest.", "more: status"), box.width - 5)
+    hints = ("The status command prints the rest.", "more: status")
+    if is_launched(scene.view):
+        hints = ("A larger terminal shows the rest.", "more: enlarge")
+    more = first_fitting(hints, box.width - 5)
     content = paint_panel(
         frame,
         box,

@@ -25,7 +25,7 @@ from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, start_target, undo_order
 from tui.names import Action
 from tui.scene import Scene
-from tui.status.health.incidents import found_silent
+from tui.status.health.incidents import found_silent, reopen_if_diverged
 from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.coverage import gone
 from tui.status.state.masters import architecture_of
@@ -149,7 +149,7 @@ def displayed_incident(scene: Scene) -> Incident | None:
     latest = candidates[-1]
     if not ongoing and any(each.began > latest.ended for each in scene.view.observed.recoveries):
         return None  # A later recovery is shown, whose node was never marked as dead.
-    return latest
+    return reopen_if_diverged(scene.view, latest)
 
 
 def is_total_outage(scene: Scene) -> bool:
@@ -476,7 +476,7 @@ _FAULT_LABELS: Final = {
     "pause": "{} paused",
     "partition": "split",
     "isolate": "{} isolated",
-    "cut": "{} cut off",
+    "cut": "{} lost a link",
     "wipe": "{} wiped",
 }
 

@@ -154,7 +154,8 @@ def _paint_chart_panel(
     if incident is not None:
         incidents = scene.view.incidents
         title = f"{fault_label(scene, incident)} at {clock(scene, incident.began, 2)}"
-        position = f"incident {incidents.index(incident) + 1} of {len(incidents)}"
+        number = [*map(_identity, incidents)].index(_identity(incident)) + 1
+        position = f"incident {number} of {len(incidents)}"
         status = [f"{position}: {title}" if len(incidents) > 1 else title, title]
         subtitle = "on one time axis"
         if runs := comparable_incidents(scene.view.incidents, incident):
@@ -279,7 +280,12 @@ def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _other_incidents(scene: Scene, shown: Incident | None) -> list[Incident]:
-    return [incident for incident in scene.view.incidents if incident is not shown]
+    return [i for i in scene.view.incidents if shown is None or _identity(i) != _identity(shown)]
+
+
+def _identity(incident: Incident) -> tuple[object, ...]:
+    """Return what identifies an incident even in a copy with corrected stages."""
+    return incident.subject, incident.epoch, incident.began, incident.sides, incident.interrupted
 
 
 def _paint_incidents(frame: Frame, scene: Scene, box: Box, incidents: list[Incident]) -> None:

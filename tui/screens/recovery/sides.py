@@ -14,6 +14,7 @@ from tui.status.health.rooms import check_rooms
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.sides import Service, Side, network_sides
+from tui.status.state.system import engine_info
 from tui.view.format import counted, listed
 
 Line = tuple[list[str], str]
@@ -62,7 +63,11 @@ def side_lines(scene: Scene, side: Side) -> list[Line]:
 
 
 def _merge_clauses(scene: Scene, incident: Incident | None) -> list[str]:
-    """Describe what the sides have exchanged since the heal. The result is empty before the heal."""
+    """Describe what the sides have exchanged since the heal. The result is empty before the heal,
+    and for an external system, which doesn't report what it merged.
+    """
+    if engine_info(scene.view) is not None:
+        return []
     if incident is None or not incident.sides or not incident.stage("back").began:
         return []
     if architecture_of(scene.view) != "masterless":

@@ -11,7 +11,7 @@ from tui.status.health.alarms import alarms
 from tui.status.health.findings import assess_health
 from tui.status.health.statements import long_text
 from tui.status.state.legacy_findings import is_legacy
-from tui.status.state.system import engine_info, traits_of
+from tui.status.state.system import engine_info, is_launched, traits_of
 from tui.status.text.finding_text import describe, headline
 from tui.view.format import joined
 from tui.view.model import ClusterView
@@ -32,6 +32,7 @@ NOT_MOUNTED: Final = "if the disks were just not mounted, `status` explains how 
 
 
 _SEE_STATUS: Final = ("Action needed: run `status` for the next step.", "Action needed.")
+_SEE_DIAGNOSIS: Final = ("Action needed: see Diagnosis on the Overview.", "Action needed.")
 
 
 def required_action_texts(view: ClusterView, now: int) -> list[str]:
@@ -59,7 +60,9 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
         # While all requests succeed, the step can be to wait.
         is_urgent = not (finding.clients_served and is_complete)
         label = "Action needed" if is_urgent else "Next step"
-        return [*outlooks, *_action_texts([finding.detail or headline(finding), *steps], label)]
+        fallback = _SEE_DIAGNOSIS if is_launched(view) else _SEE_STATUS
+        steps = [finding.detail or headline(finding), *steps]
+        return [*outlooks, *_action_texts(steps, label, fallback)]
     is_waiting = any(not incident.ended for incident in view.incidents)
     unexplained = [each for each in problems if each.code != "member-away" or not is_waiting]
     if not unexplained:
@@ -70,5 +73,7 @@ def required_action_texts(view: ClusterView, now: int) -> list[str]:
     return [*outlooks, *(f"Unresolved: {text}." for text in texts), "A problem is unresolved."]
 
 
-def _action_texts(steps: list[str], label: str = "Action needed") -> list[str]:
-    return [*(f"{label}: {step}." for step in steps if step), *_SEE_STATUS]
+def _action_texts(
+    steps: list[str], label: str = "Action needed", fallback: tuple[str, ...] = _SEE_STATUS
+) -> list[str]:
+    return [*(f"{label}: {step}." for step in steps if step), *fallback]

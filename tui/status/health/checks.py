@@ -33,7 +33,7 @@ from tui.status.state.coverage import (
 from tui.status.state.legacy_findings import upgrade
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
-from tui.status.state.system import engine_info, traits_of
+from tui.status.state.system import engine_info, is_launched, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
 from tui.view.format import joined
 from tui.view.model import ClusterView, NodeView
@@ -147,7 +147,11 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
         impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
     step = first_step = ""
     is_explained = any(finding.alarm for finding in view.troubles)
-    if state == "dead" and engine_info(view) is not None and not is_explained:
+    if is_launched(view):
+        verbs = {"paused": "resume", "gone": "start"}
+        stopped = {verb: [n for n in names if view.nodes[n].process == process] for process, verb in verbs.items()}  # fmt: skip
+        step = " and ".join(f"{verb} {joined(nodes)}" for verb, nodes in stopped.items() if nodes)
+    elif state == "dead" and engine_info(view) is not None and not is_explained:
         # A stopped process, a paused one and a blocked link look alike from here.
         first_step = f"check the process and the log of {joined(names)}"
         step = f"{first_step}; if the process is running, test the connection from a peer"

@@ -50,7 +50,7 @@ from tui.status.state.observed import skipped_text
 from tui.status.state.requirements import evidence_of, margin
 from tui.status.state.system import engine_info
 from tui.status.text.event_log import clock_text
-from tui.status.text.external_systems import JOIN_DATA, diverged_data
+from tui.status.text.external_systems import JOIN_DATA, diverged_data, reconnect_steps
 from tui.view.format import Tone, capitalized, counted, duration, joined
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
@@ -238,7 +238,11 @@ def _add_reported(context: VerdictContext, tone: Tone, line: list[Finding]) -> _
     if lacking_replicas(context) is None:
         line = _without_replicas(line)
     is_unknown = all(finding.code == "nobody-reports" for finding in alarms)
-    return _Draft("warn" if is_unknown else "bad", [*alarms, *line], len(alarms))
+    # During a split, different views are only a symptom, and follow the statement about the split.
+    later = [f for f in alarms if f.code == "views-differ" and context.membership.sides]
+    alarms = [finding for finding in alarms if finding not in later]
+    line = [*alarms, *line[:1], *later, *line[1:]]
+    return _Draft("warn" if is_unknown else "bad", line, max(1, len(alarms)))
 
 
 def _add_availability_findings(context: VerdictContext, draft: _Draft) -> _Draft:
@@ -358,11 +362,9 @@ def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
 
 def _remedy_findings(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Return the steps that rejoin a split cluster or diverged databases."""
-    engine = engine_info(view)
-    reconnect_steps = engine.recovery_notes if membership.sides and engine is not None else ()
     steps = [
         statement("remedy", f"{capitalized(condition)}: {action}", subcode="join-nodes")
-        for condition, action in reconnect_steps
+        for condition, action in (reconnect_steps(view) if membership.sides else ())
     ]
     for finding in diverged_data(view):
         text = f"{capitalized(JOIN_DATA)}: {finding.detail}"

@@ -42,6 +42,9 @@ from tui.view.model import ClusterView, NodeView
 from tui.view.series import mean, operations_per_second, recent_samples, slowest_now_us
 
 NOT_NOTICED: Final = "no peer suspects it yet"
+_DISAGREEMENTS: Final = ("views-differ", "owners-disagree", "data-diverges", "links-missing")
+_AFTERMATH_US: Final = 5_000_000
+"""Time after the end of an incident in which a new disagreement still counts as a part of it."""
 NAMED_MAX: Final = 60
 """Maximum width in columns of the node names that describe a split. Longer names are abbreviated to
 their distinguishing parts.
@@ -101,6 +104,7 @@ def describe_incident(
     detection or recovery. `gone` lists the nodes that are marked as dead or removed, or whose
     process has exited.
     """
+    incident = reopen_if_diverged(view, incident)
     if incident.sides and not incident.ended:
         tone: Tone = "warn" if incident.stage("back").began else "bad"
         return tone, _describe_open_split(now, incident)
@@ -552,6 +556,27 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
     final_stages: tuple[StageName, ...] = ("returned", "one view", "trees clean")
     waiting = [s for s in map(incident.stage, final_stages) if s.open and s.waiting_on]
     return [first, _describe_pending_stage(waiting[0])] if waiting else [first]
+
+
+def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
+    """Return a finished incident as still converging if it has left a disagreement behind.
+
+    The incident record follows only the membership of an external system. The adapter also compares
+    other state, such as the members of a Horde supervisor.
+    """
+    is_diverged = any(
+        finding.alarm
+        and finding.code in _DISAGREEMENTS
+        and incident.began <= (finding.since or incident.began) <= incident.ended + _AFTERMATH_US
+        for finding in view.troubles
+    )
+    if not (is_diverged and incident.ended and incident.stage("one view").ended):
+        return incident
+    last = IncidentStage(
+        "one view", incident.stage("one view").began, waiting_on="all nodes to agree"
+    )
+    stages = tuple(last if stage.name == last.name else stage for stage in incident.stages)
+    return replace(incident, stages=stages, ended=0)
 
 
 def _describe_finished_incident(

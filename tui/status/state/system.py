@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.values.members import NodeId
+from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SystemTraits
 from cluster.values.snapshot import EngineInfo, ReportedFigure
 from tui.view.model import ClusterView, NodeView
@@ -53,6 +53,20 @@ def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
     if engine is None:
         return _DEFAULT_TRAITS
     return engine.traits or _RECORDED_TRAITS.get(engine.engine, _DEFAULT_TRAITS)
+
+
+def is_launched(view: ClusterView) -> bool:
+    """Return whether masterless runs the nodes of an external system."""
+    return traits_of(view.nodes).launched
+
+
+def has_left(view: ClusterView, name: NodeId) -> bool:
+    """Return whether a node has left on purpose. Only its peers report that of a launched node."""
+    node = view.nodes.get(name)
+    if node is None or node.departed or not is_launched(view):
+        return node is not None and node.departed
+    beliefs = (peer.beliefs.get(name) for peer in view.nodes.values() if peer.connected)
+    return node.process == "gone" and any(b and b.state is MemberState.LEFT for b in beliefs)
 
 
 def has_suspect_state(view: ClusterView) -> bool:

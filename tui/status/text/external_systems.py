@@ -16,7 +16,7 @@ from cluster.analysis.incidents.model import Incident
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
-from tui.status.state.system import engine_info, traits_of
+from tui.status.state.system import engine_info, is_launched, traits_of
 from tui.status.text.finding_text import describe
 from tui.view.format import joined, with_verb
 from tui.view.model import ClusterView
@@ -66,13 +66,27 @@ JOIN_DATA: Final = "to join the data"
 """The purpose of the remedy for databases that have diverged."""
 
 
+def reconnect_steps(view: ClusterView) -> tuple[tuple[str, str], ...]:
+    """Return the (condition, action) pairs that end a split of an external system. The cause needs
+    no search if masterless runs the nodes.
+    """
+    engine = engine_info(view)
+    notes = engine.recovery_notes if engine is not None else ()
+    if not (notes and is_launched(view)):
+        return notes
+    is_cut = any(
+        fault.kind in ("partition", "cut", "isolate") for fault in view.casebook.lives.faults
+    )
+    step = "heal the network" if is_cut else "no link is cut, so wait or connect the nodes"
+    return (notes[0][0], step), *notes[1:]
+
+
 def remedies(view: ClusterView, *, split: bool) -> list[tuple[str, str]]:
     """Return the steps that reconnect split nodes or merge diverged databases, as (condition,
     action) pairs.
     """
-    engine = engine_info(view)
-    reconnect_steps = [*engine.recovery_notes] if split and engine is not None else []
-    return [*reconnect_steps, *((JOIN_DATA, finding.detail) for finding in diverged_data(view))]
+    steps = reconnect_steps(view) if split else ()
+    return [*steps, *((JOIN_DATA, finding.detail) for finding in diverged_data(view))]
 
 
 def diverged_data(view: ClusterView) -> list[Finding]:

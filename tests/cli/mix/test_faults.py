@@ -1,0 +1,174 @@
+"""Tests of what `mix` reports and advises during injected faults, on scripted polls."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.facts import Fact, FaultHealed, FaultInjected, Payload, ProcessObserved
+from cluster.lab.lab_facts import LAB
+from cluster.values.evidence import Evidence
+from cluster.values.findings import Finding
+from cluster.values.members import UNKNOWN_ADDRESS, MemberState, NodeId
+from cluster.values.observed import NamedProcess
+from tests.tui.story import START
+from tui.cli.commands.sim_recording import parse_fault, planned_faults
+from tui.cli.errors import CommandError
+from tui.cli.mix.timeline import Timeline, TimelineEvent
+from tui.engines.erlang.launched import LaunchedAdapter, with_fault_advice
+from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.keys import start_target
+from tui.scene import Scene
+from tui.screens.registry import paint_screen
+from tui.sources.poll_facts import PollDiffer
+
+A, B, C = NAMES = tuple(NodeId(f"n{number}@127.0.0.1") for number in (1, 2, 3))
+EVERY_US = 250_000
+INFO = replace(LaunchedAdapter.info, every_us=EVERY_US)
+SPLIT = ((A, B), (C,))
+HORDE = Finding("views-differ", "The members of Shop.Carts differ", nodes=(A, B), subcode="horde")
+
+
+class Run:
+    def __init__(self) -> None:
+        self.now, self.events = START, list[TimelineEvent]()
+        self.timeline = Timeline(self.events.append, START)
+        self.timeline.is_reporting = True
+        self._differ = PollDiffer(START // 1_000)
+        self.poll()
+
+    def poll(
+        self,
+        sides: tuple[tuple[NodeId, ...], ...] = (NAMES,),
+        findings: tuple[Finding, ...] = (),
+        processes: tuple[NamedProcess, ...] = (),
+        others: MemberState = MemberState.DEAD,
+    ) -> None:
+        """Poll for three seconds. The nodes that are on no side don't respond."""
+        rows = {
+            name: PolledNode(
+                name=name,
+                opinions={
+                    n: PolledState(MemberState.ALIVE if n in side else others) for n in NAMES
+                },
+            )
+            for side in sides
+            for name in side
+        }
+        silent = {name: "no response" for name in NAMES if name not in rows}
+        findings = tuple(replace(each, since=self.now) for each in findings)
+        for _ in range(12):
+            self.now += EVERY_US
+            poll = Poll(self.now, EVERY_US, rows, silent, INFO, findings)
+            poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES))
+            poll = with_fault_advice(poll, set(), has_cuts=len(sides) > 1)
+            self.timeline.observe(self._differ.diff(poll), poll, self.now)
+
+    def lab(self, payload: Payload) -> None:
+        fact = Fact(LAB, 1, self.now - START, self.now, self.now, payload)
+        self.timeline.observe([fact], Poll(0, 0, {}), self.now)
+
+    def screen(self, name, size=(120, 36), selected: NodeId | None = None) -> str:
+        scene = Scene(self.timeline.view, self.now, selected, can_inject_faults=True)
+        return "\n".join(map("".join, paint_screen(name, scene, *size).chars))
+
+    def texts(self, kind: str) -> list[str]:
+        return [event.text.partition(": ")[2] for event in self.events if event.kind == kind]
+
+
+def split_run(findings: tuple[Finding, ...] = (), processes: tuple[NamedProcess, ...] = ()) -> Run:
+    run = Run()
+    run.lab(FaultInjected("partition", C, (A, B)))
+    run.poll(SPLIT, findings, processes)
+    return run
+
+
+def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
+    run = split_run()
+    run.lab(FaultHealed("partition", C, (A, B)))
+    run.poll(findings=(HORDE,))
+    for name in ("home", "recovery"):
+        assert "▸ Converged" in run.screen(name)
+        assert "recovered" not in run.screen(name)
+    run.poll()
+    assert "✓ Converged" in run.screen("recovery")
+    assert not any(word in run.screen("recovery") for word in ("hint", "sibling", "room"))
+
+
+def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:
+    run = split_run((HORDE,))
+    assert "Shop.Carts" not in run.screen("home", (80, 24)).splitlines()[1]
+    assert "heal the network" in run.screen("home")
+    assert "cookies" not in run.screen("home")
+
+
+def test_isolation_is_one_incident_of_the_isolated_node() -> None:
+    run = Run()
+    run.lab(FaultInjected("isolate", C, (A, B)))
+    run.poll(SPLIT)
+    assert [incident.subjects for incident in run.timeline.view.incidents] == [(C,)]
+
+
+def test_status_is_not_recommended_without_an_address() -> None:
+    run = Run()
+    long = replace(HORDE, cause="a long cause " * 40, next_step="a long step " * 40)
+    run.poll(findings=(long,))
+    assert "Action needed" in run.screen("home", (80, 24))
+    assert "status" not in run.screen("home", (80, 24))
+
+
+@pytest.mark.parametrize(("state", "step"), [("paused", "resume"), ("gone", "start")])
+def test_stopped_node_gets_the_step_that_ends_the_fault(state, step: str) -> None:
+    run = Run()
+    run.lab(ProcessObserved(C, state, 7, UNKNOWN_ADDRESS))
+    run.poll(((A, B),))
+    assert f"Action needed: {step} {C}." in run.screen("home")
+
+
+def test_alarms_are_cleared_in_the_words_that_raised_them() -> None:
+    twice = Finding("owners-disagree", "9 names run twice", nodes=(A, C), subcode="twice")
+    other = replace(twice, impact=":scheduler runs twice")
+    run = Run()
+    for findings in ((twice,), (other, twice), (replace(twice, impact="4 names run twice"),), ()):
+        run.poll(findings=findings)
+    assert run.texts("alarm") == ["9 names run twice.", ":scheduler runs twice."]
+    assert run.texts("cleared") == run.texts("alarm")
+
+
+def test_alarm_about_a_killed_node_lasts_until_the_node_responds() -> None:
+    run = Run()
+    for state in ("gone", "starting"):
+        run.lab(ProcessObserved(C, state, 7, UNKNOWN_ADDRESS))
+        run.poll(((A, B),))
+    assert run.texts("alarm")
+    assert not run.texts("cleared")
+    run.lab(ProcessObserved(C, "running", 7, UNKNOWN_ADDRESS))
+    run.poll()
+    assert run.texts("cleared") == run.texts("alarm")
+
+
+def test_failure_names_the_missing_process() -> None:
+    run = Run()
+    run.poll(processes=(NamedProcess(":global", ":invoices", C),))
+    run.timeline.expect_current_processes(run.now)
+    run.poll()
+    assert ":invoices" in run.timeline.describe_obstacle()
+
+
+def test_selected_node_does_not_hide_duplicates() -> None:
+    run = split_run(processes=tuple(NamedProcess(":global", ":scheduler", n) for n in (B, C)))
+    rows = [row for row in run.screen("rooms", selected=A).splitlines() if ":scheduler" in row]
+    assert [(B in row, C in row) for row in rows] == [(True, False), (False, True)]
+
+
+def test_node_that_left_is_neither_listed_nor_offered_for_a_start() -> None:
+    run = Run()
+    run.lab(ProcessObserved(C, "gone", 7, UNKNOWN_ADDRESS))
+    run.poll(((A, B),), (), (NamedProcess(":global", ":scheduler", A),), MemberState.LEFT)
+    assert start_target(run.timeline.view, None) is None
+    assert "│ n3" not in run.screen("rooms")
+
+
+def test_unknown_fault_gets_examples_instead_of_a_shortcut() -> None:
+    with pytest.raises(CommandError, match="kill, start"):
+        parse_fault(planned_faults([["5", "explode", "n1"]], 10**9)[0], ["n1"])
