@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Literal
+
 import pytest
 from msgspec.structs import replace
 
@@ -18,6 +20,7 @@ from tui.cli.mix.timeline import Timeline, TimelineEvent
 from tui.engines.erlang.launched import LaunchedAdapter, with_fault_advice
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.keys import start_target
+from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.sources.poll_facts import PollDiffer
@@ -68,7 +71,9 @@ class Run:
         fact = Fact(LAB, 1, self.now - START, self.now, self.now, payload)
         self.timeline.observe([fact], Poll(0, 0, {}), self.now)
 
-    def screen(self, name, size=(120, 36), selected: NodeId | None = None) -> str:
+    def screen(
+        self, name: ScreenName, size: tuple[int, int] = (120, 36), selected: NodeId | None = None
+    ) -> str:
         scene = Scene(self.timeline.view, self.now, selected, can_inject_faults=True)
         return "\n".join(map("".join, paint_screen(name, scene, *size).chars))
 
@@ -92,7 +97,9 @@ def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
         assert "recovered" not in run.screen(name)
     run.poll()
     assert "✓ Converged" in run.screen("recovery")
-    assert not any(word in run.screen("recovery") for word in ("hint", "sibling", "room"))
+    assert not any(
+        word in run.screen("recovery") for word in ("hint", "sibling", "room", "Catch up")
+    )
 
 
 def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:
@@ -118,7 +125,9 @@ def test_status_is_not_recommended_without_an_address() -> None:
 
 
 @pytest.mark.parametrize(("state", "step"), [("paused", "resume"), ("gone", "start")])
-def test_stopped_node_gets_the_step_that_ends_the_fault(state, step: str) -> None:
+def test_stopped_node_gets_the_step_that_ends_the_fault(
+    state: Literal["paused", "gone"], step: str
+) -> None:
     run = Run()
     run.lab(ProcessObserved(C, state, 7, UNKNOWN_ADDRESS))
     run.poll(((A, B),))

@@ -179,6 +179,8 @@ def incident_stage_names(scene: Scene, incident: Incident | None) -> tuple[Stage
     if engine is None:
         return names
     begun = {stage.name for stage in incident.stages if stage.began} if incident else ()
+    if incident is not None and incident.sides:
+        begun = ()  # The record of a split runs its merge stage whether or not the system has one.
     # An adapter can estimate a suspicion even if the system has no such state.
     suspected = incident.stage("suspected") if incident else None
     has_suspicion = suspected is not None and 0 < suspected.began != suspected.ended
