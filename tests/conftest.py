@@ -22,6 +22,9 @@ SHARED_SCENARIOS = (
     ("tests/tui/engines/etcd/",),
 )
 """Sets of test files that share cached scenarios. Each set runs in one process."""
+SHARED_BUILDS = ("tests/cli/test_installed.py", "tests/talk/site/test_browser.py")
+"""Test files whose fixtures build a wheel or a site. Each file runs in one process. The mark
+`xdist_group` can't ensure that, because pytest-xdist 3.8 ignores it under pytest 9.2."""
 
 settings.register_profile("quick", max_examples=25, deadline=None, derandomize=True)
 settings.register_profile("thorough", max_examples=200, deadline=None, derandomize=True)
@@ -47,19 +50,25 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 class OneProcessPerFile(LoadGroupScheduling):
-    """Runs the tests of one file or `xdist_group` in one process, so that they share fixtures."""
+    """Runs the tests of one file in one process, so that they share fixtures."""
 
     def _split_scope(self, nodeid: str) -> str:
-        group = super()._split_scope(nodeid)
         if paths := next(filter(nodeid.startswith, SHARED_SCENARIOS), None):
             return paths[0]
-        return nodeid.partition("::")[0] if group == nodeid else group
+        return nodeid.partition("::")[0]
+
+
+class OneProcessPerBuild(LoadGroupScheduling):
+    """Distributes single tests, except those of the files in `SHARED_BUILDS`."""
+
+    def _split_scope(self, nodeid: str) -> str:
+        return next(filter(nodeid.startswith, SHARED_BUILDS), nodeid)
 
 
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> LoadGroupScheduling:
     # A slow run isn't grouped by file, because one file with many seeds would leave the other workers idle.
     quick = config.option.markexpr == "not slow"
-    return (OneProcessPerFile if quick else LoadGroupScheduling)(config, log)
+    return (OneProcessPerFile if quick else OneProcessPerBuild)(config, log)
 
 
 @pytest.hookimpl(tryfirst=True)

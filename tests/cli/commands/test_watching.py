@@ -81,6 +81,19 @@ def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[
     return code, said.out, said.err
 
 
+def test_wait_continues_while_the_ring_changes_between_healthy_polls(monkeypatch, capsys) -> None:
+    quiet = view_at(QUIET)
+
+    def with_ring(digest):
+        nodes = {k: replace(n, ring=replace(n.ring, digest=digest)) for k, n in quiet.nodes.items()}
+        return replace(quiet, nodes=nodes), quiet.at
+
+    polls = map(with_ring, "abcddd")
+    monkeypatch.setattr(inspection, "cluster_view", lambda _: next(polls))
+    monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
+    assert (waited(capsys)[0], next(polls, None)) == (0, None)
+
+
 def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -248,16 +248,18 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> bool
 
 def _wait_until_healthy(args: argparse.Namespace) -> int:
     """Wait until two consecutive polls find the cluster healthy. One poll isn't enough, because the
-    cluster detects a stopped node only after a delay.
+    cluster detects a stopped node only after a delay. Both polls must find the same ring, because a
+    resharding tool moves one range at a time, and the nodes report nothing between two ranges.
     """
     from time import monotonic, strftime
 
     from tui.cli.text.status import NUMBERS
     from tui.status.health.findings import assess_health
     from tui.status.health.restarts import restart_blocker, restart_warnings, unlisted_hints_blocker
+    from tui.status.state.coverage import common_ring
 
     deadline, healthy_polls, last_reason = monotonic() + args.wait, 0, ""
-    failed_at = 0
+    failed_at, last_digest = 0, ""
     while True:
         result: ClusterView | CommandError
         now = 0
@@ -268,6 +270,10 @@ def _wait_until_healthy(args: argparse.Namespace) -> int:
             reason = restart_blocker(result, now) or unlisted_hints_blocker(result, now, failed_at)
             if args.strict and assessment.unverified:
                 reason = reason or f"Could not check {assessment.unverified[0].subject}."
+            digest = ring.digest if (ring := common_ring(result.nodes, now)) else ""
+            if last_digest and digest != last_digest:
+                reason = reason or "The ring has changed since the previous poll."
+            last_digest = digest
         except CommandError as error:
             if error.code != EXIT_UNREACHABLE:
                 raise

@@ -35,9 +35,11 @@ def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
         subject = f"the slot migration of {joined(nodes)}"
         requirements.append(Requirement("operation", subject, nodes, len(nodes)))
     for id_, answer in sorted(poll.answers.items()):
-        if answer.info.get("master_sync_in_progress") == "1" and answer.own.master:
+        # A master delays a diskless sync by some seconds, during which the replica reports no sync.
+        awaits_sync = answer.own.master in poll.answers and is_link_down(answer) is None
+        if answer.own.master and (awaits_sync or answer.info.get("master_sync_in_progress") == "1"):
             nodes = poll.name(answer.own.master), poll.name(id_)
-            requirements.append(Requirement("operation", f"the full sync of {nodes[1]}", nodes, 2))
+            requirements.append(Requirement("operation", f"the sync of {nodes[1]}", nodes, 2))
     return Evidence(tuple(poll.names_of(poll.lines)), tuple(requirements))
 
 
