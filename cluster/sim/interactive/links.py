@@ -22,6 +22,7 @@ from msgspec import Struct
 from msgspec.structs import asdict, fields
 
 from cluster.config import SECOND
+from cluster.sim.faults import node_names
 from cluster.sim.interactive.commands import ManualFault, Setup, UserAction
 from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.simulator import START
@@ -116,6 +117,11 @@ def parse_link(text: str) -> Link:
     added = sum(isinstance(act, ManualFault) and act.verb == "add" for _, act in actions)
     if setup.nodes + added > NODES_MAX:
         raise LinkError(f"a link can have at most {NODES_MAX} nodes")
+    if setup.faults == "calm":  # Other schedules can add nodes.
+        names = node_names(setup.nodes + added)
+        for _, action in actions:
+            if isinstance(action, ManualRequest) and action.node not in names:
+                raise LinkError(f"there is no node {action.node!r}")
     return Link(setup, actions, shown_from, fingerprint, tab, int(lesson or 0))
 
 
@@ -188,7 +194,7 @@ def _parse_action(text: str, number: int) -> UserAction:
         return ManualFault(ORDERS[verb], subject)
     kind, node, key, *rest = shlex.split(text)
     value = rest.pop(0) if kind == "put" and rest else ""
-    if not re.fullmatch(r"n[0-9]{1,2}( [a-z]+=[0-9])*", " ".join([node, *rest])):
+    if not re.fullmatch(r"n[0-9]{1,2}( (r|w|increments)=[0-9])*", " ".join([node, *rest])):
         raise ValueError(text)
     options = {name: int(digit) for name, digit in (word.split("=") for word in rest)}
     request = {"number": number, "kind": kind, "node": node, "key": key.encode()}

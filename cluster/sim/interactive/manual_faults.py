@@ -74,12 +74,13 @@ class ManualFaults:
                 name, _, late_ms = action.subject.partition(",")
                 return self._set_node_delay(name, _parse_number(late_ms))
             case verb:
-                words = action.subject.split(",")
-                names = tuple(word for word in words if word != ONE_WAY)
+                is_split = verb in ("cut", "partition")
+                words = action.subject.split(",") if is_split else [action.subject]
+                names = tuple(word for word in words if word != ONE_WAY) or (action.subject,)
                 for name in names:
                     if name not in self._world.hosts:
                         raise FaultRefusedError(f"there is no node {name!r}", "unknown-node")
-                if verb in ("cut", "partition"):
+                if is_split:
                     return self._split(verb, names, one_way=ONE_WAY in words)
                 return self._apply_to_node(verb, action.subject)
 

@@ -27,6 +27,7 @@ from cluster.sim.interactive.session import WatchSession
 from cluster.sim.simulator import START
 from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
+from tui.cli.commands import sim
 
 TYPED = st.characters(exclude_categories=["Cc", "Cs"])
 QUIET = replace(DEFAULT_SETUP, nodes=3, rooms=0, answers_per_s=0)
@@ -102,6 +103,20 @@ def test_an_impossible_action_is_reported_and_skipped() -> None:
     assert [action for _, action in session.actions] == [ManualFault("kill", "n2")]
 
 
+@pytest.mark.parametrize("subject", ["", ">", "n1,n2", "n1,>"])
+@pytest.mark.parametrize("verb", ["partition", "wipe", "isolate", "kill"])
+def test_a_malformed_fault_neither_crashes_nor_invents_a_node(verb: str, subject: str) -> None:
+    session = opened(f"#nodes=3&rooms=0&do=0+{verb}+{subject}")
+    play(session, 0.001)
+    assert list(session.simulation.world.hosts) == ["n1", "n2", "n3"]
+    assert bool(session.actions) == (verb == "partition" and "n1" in subject)
+
+
+def test_a_request_can_use_a_node_that_joins_later() -> None:
+    assert parse_link("#do=1+add&do=9+get+n6+k").actions
+    assert parse_link("#faults=churn&do=90+get+n6+k").actions
+
+
 @pytest.mark.parametrize(
     "text",
     [
@@ -109,7 +124,7 @@ def test_an_impossible_action_is_reported_and_skipped() -> None:
         "#answers_per_s=nan", "#answers_per_s=1e-320", "#faults=rm", "#function=os:system", "#at=1801",
         "#do=1801+heal", "#do=-1+heal", "#do=1", "#do=1+eval+1", "#do=1+put+n1", "#do=1+get+n1+'",
         "#do=1+get+n1+k+r=99", "#do=1+kill+%3Cb%3E", "#lesson=x", "#do=1+get+n1+%1B[2J", "#tab=" + "x" * 16_000,
-        "#" + "do=1+heal&" * 501,
+        "#" + "do=1+heal&" * 501, "#do=1+get+n1+k+zz=1", "#do=1+get+n6+k", "#do=1+put+n0+k+v",
     ],
     ids=lambda text: text[:30],
 )  # fmt: skip
@@ -147,3 +162,11 @@ def test_sim_rejects_an_unusable_link(
 ) -> None:
     assert masterless.main(["sim", *arguments]) == 2
     assert "link" in capsys.readouterr().err
+
+
+def test_sim_prints_the_warning_because_other_notices_can_replace_it(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sim, "can_draw", lambda: False)
+    masterless.main(["sim", "#sim=00000000&do=1+kill+n9"])
+    assert MAY_DIFFER in capsys.readouterr().err

@@ -28,6 +28,7 @@ from tui.cli.options import (
     replicas_from_args,
     serve_errors_as_command_errors,
 )
+from tui.cli.output import warn
 from tui.cli.parser import Commands, Parser
 from tui.terminal import can_draw
 
@@ -309,7 +310,13 @@ def sim(args: argparse.Namespace) -> int:
 def _read_link(args: argparse.Namespace) -> Link | None:
     if getattr(args, "link", None) is None:
         return None
-    from cluster.sim.interactive.links import LinkError, parse_link
+    from cluster.sim.interactive.links import (
+        MAY_DIFFER,
+        LinkError,
+        link_notice,
+        parse_link,
+        simulator_fingerprint,
+    )
 
     options = ("seed", "nodes", "rooms", "faults", "lasting", "architecture", "replicas", "record")
     if args.check or any(getattr(args, name) is not None for name in options):
@@ -324,6 +331,8 @@ def _read_link(args: argparse.Namespace) -> Link | None:
             f"this link opens lesson {link.lesson}. To take a lesson, run `{args.prog} learn`."
         )
         raise CommandError(message, EXIT_USAGE)
+    if link_notice(link, simulator_fingerprint()) is MAY_DIFFER:
+        warn(MAY_DIFFER)  # In the dashboard, another notice can replace this one at once.
     return link
 
 
