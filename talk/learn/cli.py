@@ -64,7 +64,7 @@ def learn(args: argparse.Namespace) -> int:
     if args.real and args.sim:
         raise CommandError("--real cannot be used with --sim.", EXIT_USAGE)
     if args.check:
-        return run_async(_check_lessons(selected, real_processes=args.real))
+        return run_async(check_lessons(selected, real_processes=args.real))
     if args.export is not None:
         return _export_lessons(selected, args.export, real_processes=args.real)
     if args.real:
@@ -175,7 +175,8 @@ def _create_backend(lesson: Lesson, *, real_processes: bool) -> LessonBackend:
     return LiveLessonBackend(SEED) if is_real else SimulatedLessonBackend(SEED)
 
 
-async def _check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
+async def check_lessons(lessons: tuple[Lesson, ...], *, real_processes: bool) -> int:
+    """Run the lessons and print their reports. Return the exit status."""
     from talk.learn.check import has_passed, report_lines, run_lesson
 
     passed = 0

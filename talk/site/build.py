@@ -12,6 +12,7 @@ from hashlib import sha256
 from html import escape
 from pathlib import Path
 from string import Template
+from threading import Event
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,13 +22,14 @@ from cluster.sim.interactive.commands import Play
 from cluster.sim.interactive.links import Link, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
 from talk.deck.model import DeckError
-from talk.learn.cli import SEED, record_lessons_page
+from talk.learn.cli import SEED, check_lessons, record_lessons_page
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, Film
 from talk.site.manual import build_manual
+from talk.site.output import NO_JEKYLL
 from talk.site.runtime import pack_runtime
 from talk.site.vendor import Files, fetch, licence_notices, read_pins, require_program
-from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.draw.svg import frame_to_svg
 from tui.fold.fold import fold
 from tui.scene import Scene
@@ -35,6 +37,8 @@ from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
 
 PAGE: Final = Path(__file__).with_name("page")
+LAYOUT: Final = ("index.html", "lessons.html", "licenses.txt", "manual/index.html", "assets/HASH")
+"""A path for each entry at the top of the site. The full list is known only after the build."""
 VENDORED: Final = {
     "pyodide": ("pyodide.mjs", "pyodide.asm.mjs"),
     "@xterm/xterm": ("lib/xterm.js", "css/xterm.css"),
@@ -47,11 +51,13 @@ PICTURES: Final = {"wide.svg": (132, 37), "narrow.svg": (64, 52)}
 
 
 def site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
-    """Return the bundled lessons, followed by those in a teacher's directory."""
+    """Return the bundled lessons, followed by those in a teacher's directory, which must pass their check."""
     try:
         own = open_lessons(directory) if directory is not None else ()
     except DeckError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
+    if own and asyncio.run(check_lessons(own, real_processes=False)) != EXIT_OK:
+        raise CommandError("a lesson failed its check, so nothing was written.", EXIT_FAILURE)
     bundled = open_lessons()
     return (*bundled, *(replace(each, number=len(bundled) + each.number) for each in own))
 
@@ -59,18 +65,22 @@ def site_lessons(directory: Path | None) -> tuple[Lesson, ...]:
 def build_site(lessons: Sequence[Lesson], report: Callable[[str], None]) -> Files:
     """Return all files of the site. `report` receives a line for each step."""
     node = require_program("node", "Install Node.js 18 or newer.")
-    with ThreadPoolExecutor() as pool:  # These two steps mostly wait for other processes.
-        live = pool.submit(live_page_files, node, lessons, report)
-        manual = pool.submit(manual_files, report)
-        files = live.result() | manual.result()
-    recorded = asyncio.run(record_lessons_page(lessons, real_processes=False))
-    return files | {"lessons.html": recorded.encode(), ".nojekyll": b""}
-
-
-def manual_files(report: Callable[[str], None]) -> Files:
     report("Building the manual and the talk's hand-out")
+    stop = Event()
+    # Ctrl-C interrupts only the main thread. The other thread merely waits for processes.
+    with ThreadPoolExecutor() as pool:
+        try:
+            manual = pool.submit(manual_files, stop)
+            files = live_page_files(node, lessons, report) | manual.result()
+        finally:
+            stop.set()
+    recorded = asyncio.run(record_lessons_page(lessons, real_processes=False))
+    return files | {"lessons.html": recorded.encode(), NO_JEKYLL: b""}
+
+
+def manual_files(stop: Event) -> Files:
     with tempfile.TemporaryDirectory(prefix="site-") as directory:
-        build_manual(Path(directory))
+        build_manual(Path(directory), stop)
         paths = (path for path in sorted(Path(directory).rglob("*")) if path.is_file())
         return {f"manual/{p.relative_to(directory).as_posix()}": p.read_bytes() for p in paths}
 

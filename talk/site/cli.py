@@ -6,7 +6,7 @@ import argparse
 import shlex
 from pathlib import Path
 
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, CommandError
 from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import Commands
 
@@ -30,14 +30,12 @@ def add(commands: Commands) -> None:
 
 
 def site(args: argparse.Namespace) -> int:
-    from talk.site.build import build_site, site_lessons
+    from talk.site.build import LAYOUT, build_site, site_lessons
     from talk.site.output import check_free, write_site
 
     directory: Path = args.directory
     try:
-        if directory.exists() and not directory.is_dir():
-            raise CommandError(f"{directory} is not a directory.", EXIT_USAGE)
-        check_free(directory, ["index.html"])  # Report the most likely conflict before the build.
+        check_free(directory, LAYOUT)  # Report conflicts before the build, which takes minutes.
         lessons = site_lessons(args.lessons)
         files = build_site(lessons, print_streaming_line)
         write_site(directory, files)

@@ -13,10 +13,13 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from concurrent.futures import CancelledError
+from contextlib import suppress
 from html import escape
 from importlib.metadata import distribution
 from importlib.util import find_spec
 from pathlib import Path
+from threading import Event
 from typing import Any, Final
 
 import yaml
@@ -47,14 +50,16 @@ markdown_extensions: [tables, pymdownx.highlight, pymdownx.superfences, toc: {pe
 """
 
 
-def build_manual(out: Path) -> None:
-    """Write the manual, the hand-out and the theme's licence notices to the directory `out`."""
-    build_pages(out)
+def build_manual(out: Path, stop: Event | None = None) -> None:
+    """Write the manual, the hand-out and the theme's licence notices to the directory `out`.
+    Raise `CancelledError` if another thread sets `stop`.
+    """
+    build_pages(out, stop)
     export = ("talk", "--recorded", "--export", str((out / HANDOUT).resolve()))
-    _run_python("export the talk's hand-out", str(ROOT / "masterless.py"), *export)
+    _run_python("export the talk's hand-out", str(ROOT / "masterless.py"), *export, stop=stop)
 
 
-def build_pages(out: Path) -> None:
+def build_pages(out: Path, stop: Event | None = None) -> None:
     """Write everything except the hand-out. Raise `CommandError` if a link is broken."""
     if find_spec("zensical") is None:
         raise CommandError(
@@ -68,7 +73,8 @@ def build_pages(out: Path) -> None:
         index = (project / "docs" / "README.md").read_text("utf-8")
         config = project / "mkdocs.yml"
         config.write_text(_CONFIG + yaml.safe_dump({"nav": _navigation(index)}), "utf-8")
-        _run_python("build the manual", "-Pm", "zensical", "build", "--strict", "-f", str(config))
+        build = ("-Pm", "zensical", "build", "--strict", "-f", str(config))
+        _run_python("build the manual", *build, stop=stop)
         shutil.copytree(project / "site", out, dirs_exist_ok=True)
     # These files need the site's address, which is unknown.
     for name in ("404.html", "sitemap.xml"):
@@ -158,13 +164,19 @@ def _licence_notices() -> str:
     return "\n".join(f"==> {path} <==\n\n{path.read_text('utf-8')}" for path in paths)
 
 
-def _run_python(purpose: str, *arguments: str) -> None:
-    command = (sys.executable, *arguments)
-    result = subprocess.run(
-        command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
-    )
-    if result.returncode != 0:
-        output = (result.stdout + result.stderr).partition("Traceback (most")
+def _run_python(purpose: str, *arguments: str, stop: Event | None) -> None:
+    command, pipe, texts = (sys.executable, *arguments), subprocess.PIPE, None
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True
+    ) as process:
+        while texts is None:
+            if stop is not None and stop.is_set():
+                process.kill()
+                raise CancelledError
+            with suppress(subprocess.TimeoutExpired):
+                texts = process.communicate(timeout=0.1)
+    if process.returncode != 0:
+        output = "".join(texts).partition("Traceback (most")
         lines = re.sub(r"\x1b\[[\d;]*m", "", output[0] + output[2][-300:]).splitlines()
         raise CommandError(
             "\n".join((f"cannot {purpose}:", *lines[-_ERROR_LINES_MAX:])), EXIT_FAILURE

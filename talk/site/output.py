@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Iterable
 from contextlib import suppress
 from hashlib import sha256
@@ -13,6 +14,8 @@ from tui.cli.errors import EXIT_USAGE, CommandError
 
 RECORD: Final = ".masterless-site"
 """The file that lists the hash and the path of each file that was written, like `sha256sum`."""
+NO_JEKYLL: Final = ".nojekyll"
+"""The file that makes GitHub Pages serve the files unchanged. Its content doesn't matter."""
 
 
 def _entry(name: str, data: bytes) -> str:
@@ -27,8 +30,8 @@ def _own_files(directory: Path) -> dict[str, str]:
         name = line.partition("  ")[2].rstrip("\n")
         path = directory / name
         if (
-            _is_inside(directory, name)
-            and path.is_file()
+            path.is_file()
+            and _is_inside(directory, name)
             and line == _entry(name, path.read_bytes())
         ):
             own[name] = line
@@ -42,9 +45,12 @@ def _is_inside(directory: Path, name: str) -> bool:
 
 
 def check_free(directory: Path, names: Iterable[str]) -> None:
-    """Raise `CommandError` if writing one of these files would destroy a file of the user."""
+    """Raise `CommandError` if writing one of these files would fail, or destroy a file of the user."""
     own = _own_files(directory)
     for name in names:
+        parent = next(path for path in (directory / name).parents if os.path.lexists(path))
+        if not (parent.is_dir() and os.access(parent, os.W_OK | os.X_OK)):
+            raise CommandError(f"{parent} is not a writable directory.", EXIT_USAGE)
         if not _is_inside(directory, name) or (name not in own and (directory / name).exists()):
             message = f"{directory / name} was not written by this command, or has been edited since. Move it away, or choose another directory."
             raise CommandError(message, EXIT_USAGE)
@@ -52,19 +58,23 @@ def check_free(directory: Path, names: Iterable[str]) -> None:
 
 def write_site(directory: Path, files: Files) -> None:
     """Write the files, and delete the unchanged files of an earlier build that are no longer needed."""
+    if (directory / NO_JEKYLL).exists() and NO_JEKYLL not in _own_files(directory):
+        files = {name: data for name, data in files.items() if name != NO_JEKYLL}
     check_free(directory, files)
-    directory.mkdir(parents=True, exist_ok=True)
     own, entries = _own_files(directory), [_entry(*file) for file in files.items()]
     # Until the end, the record has both versions, so an interrupted build can be repeated.
-    (directory / RECORD).write_text("".join((*own.values(), *entries)), "utf-8")
+    _write_atomically(directory / RECORD, "".join((*own.values(), *entries)).encode())
     for name, data in files.items():
-        path = directory / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        partial = path.with_name(f"{RECORD}.part")
-        partial.write_bytes(data)
-        partial.replace(path)
+        _write_atomically(directory / name, data)
     for name in own.keys() - files.keys():
         (directory / name).unlink()
         with suppress(OSError):
             (directory / name).parent.rmdir()  # This succeeds only for an empty directory.
-    (directory / RECORD).write_text("".join(entries), "utf-8")
+    _write_atomically(directory / RECORD, "".join(entries).encode())
+
+
+def _write_atomically(path: Path, data: bytes) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    partial = path.with_name(f"{RECORD}.part")
+    partial.write_bytes(data)
+    partial.replace(path)

@@ -23,6 +23,7 @@ from pathlib import Path
 from types import CodeType
 from typing import Any, Final
 
+CACHE: Final = Path("/cache")
 _HEADER: Final = MAGIC_NUMBER + bytes(12)
 """The header of a bytecode file that has no source file (PEP 552)."""
 LAZY_MODULES: Final = (
@@ -38,10 +39,12 @@ LAZY_MODULES: Final = (
 """Modules that the page imports on first use. Any module that isn't compiled is shipped as source."""
 
 
-def _compile(path: str, source: bytes) -> Path:
-    """Return the cached bytecode file for a source file, and create it if it is missing."""
-    target = Path("/cache", sha256(MAGIC_NUMBER + path.encode() + source).hexdigest())
-    if not target.exists():
+def cached_bytecode(path: str, source: bytes) -> Path:
+    """Return the cached bytecode file for a source file, and create it if it is missing or unreadable."""
+    target = CACHE / sha256(MAGIC_NUMBER + path.encode() + source).hexdigest()
+    try:
+        marshal.loads(target.read_bytes()[len(_HEADER) :])
+    except (OSError, EOFError, TypeError, ValueError):
         # Level 2 removes docstrings, which Pyodide's own modules read.
         level = 0 if "pyodide/" in path else 2
         code = compile(source, path, "exec", dont_inherit=True, optimize=level)
@@ -55,7 +58,7 @@ class _CachingLoader(SourceFileLoader):
     """Imports the bytecode that the page will get, so that no module is compiled twice."""
 
     def get_code(self, fullname: str) -> CodeType:  # noqa: ARG002
-        bytecode = _compile(self.path, self.get_data(self.path)).read_bytes()
+        bytecode = cached_bytecode(self.path, self.get_data(self.path)).read_bytes()
         return marshal.loads(bytecode[len(_HEADER) :])
 
 
@@ -67,7 +70,7 @@ def main() -> None:
     _import_everything()
     specs: list[Any] = [getattr(module, "__spec__", None) for module in list(sys.modules.values())]
     compiled = {
-        spec.origin: _compile(spec.origin, spec.loader.get_data(spec.origin)).name
+        spec.origin: cached_bytecode(spec.origin, spec.loader.get_data(spec.origin)).name
         for spec in specs
         if spec is not None and str(spec.origin).endswith(".py")
     }

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import sys
+import time
 from hashlib import sha256
 from pathlib import Path
 from zipfile import ZipFile
@@ -10,7 +12,7 @@ from zipfile import ZipFile
 import pytest
 
 import masterless
-from talk.site import vendor
+from talk.site import build, manual, precompile, vendor
 from talk.site.output import RECORD, write_site
 from talk.site.runtime import ROOT
 from talk.site.vendor import Pin, fetch, read_pins
@@ -90,3 +92,91 @@ def test_bad_arguments_are_reported_before_the_build(
     assert masterless.main(["site", str(tmp_path / "new"), "--lessons", str(tmp_path)]) == 2
     assert len(capsys.readouterr().err.splitlines()) == 3
     assert contents(tmp_path) == {"index.html": b"mine"}
+
+
+def forbid_building(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(build, "build_site", lambda *_: pytest.fail("the build started"))
+
+
+@pytest.mark.parametrize(
+    ("file", "directory"),
+    [
+        ("a", "a/b/c"),
+        ("manual", "."),
+        ("assets", "."),
+        ("licenses.txt", "."),
+        ("lessons.html", "."),
+    ],
+)
+def test_a_file_in_the_way_is_reported_before_the_build(
+    file: str,
+    directory: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    forbid_building(monkeypatch)
+    (tmp_path / file).write_text("mine")
+    assert masterless.main(["site", str(tmp_path / directory)]) == 2
+    assert f"{tmp_path / file} " in capsys.readouterr().err
+
+
+def test_a_failing_lesson_is_reported_before_the_build(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    forbid_building(monkeypatch)
+    lesson = (
+        '---\ntitle: Ours\n---\n\nLook\n===\n\n```cue\nstart nodes=3 answers=0\non key\nsay "Kill n3."\nkill n3\n```\n'
+        "```claim\nNine nodes were stopped: stops = 9 at end\n```\n"
+    )
+    (tmp_path / "ours.md").write_text(lesson, "utf-8-sig", newline="\r\n")
+    assert masterless.main(["site", str(tmp_path / "new"), "--lessons", str(tmp_path)]) == 1
+    assert "Nine nodes were stopped" in capsys.readouterr().out
+
+
+def test_an_existing_nojekyll_file_is_kept(tmp_path: Path) -> None:
+    (tmp_path / ".nojekyll").write_bytes(b"\n")
+    write_site(tmp_path, {".nojekyll": b"", "a": b"1"})
+    assert contents(tmp_path) == {".nojekyll": b"\n", "a": b"1"}
+
+
+def test_a_damaged_line_of_the_record_is_ignored(tmp_path: Path) -> None:
+    (tmp_path / RECORD).write_bytes(b"00  a\0\0")
+    write_site(tmp_path, {"a": b"1"})
+    assert contents(tmp_path) == {"a": b"1"}
+
+
+@pytest.mark.parametrize("error", [KeyboardInterrupt(), CommandError("no npm", 1)])
+def test_a_build_that_stops_does_not_wait_for_the_manual(
+    error: BaseException, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    started, finished = tmp_path / "started", tmp_path / "finished"
+    script = (
+        f"import time; open({str(started)!r}, 'w'); time.sleep(20); open({str(finished)!r}, 'w')"
+    )
+    (tmp_path / "masterless.py").write_text(script)
+
+    def stop(*_: object) -> None:
+        deadline = time.monotonic() + 60
+        while not started.exists() and time.monotonic() < deadline:
+            time.sleep(0.01)
+        raise error
+
+    monkeypatch.setattr(manual, "ROOT", tmp_path)
+    monkeypatch.setattr(manual, "build_pages", lambda *_: None)
+    monkeypatch.setattr(build, "require_program", lambda *_: sys.executable)
+    monkeypatch.setattr(build, "live_page_files", stop)
+    with pytest.raises(type(error)):
+        build.build_site((), print)
+    assert started.exists()
+    assert not finished.exists()
+
+
+@pytest.mark.parametrize("length", [0, 16, 30])
+def test_truncated_bytecode_is_compiled_again(
+    length: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(precompile, "CACHE", tmp_path)
+    path = precompile.cached_bytecode("a.py", b"a = 1")
+    path.write_bytes(path.read_bytes()[:length])
+    assert precompile.cached_bytecode("a.py", b"a = 1").stat().st_size > length
