@@ -94,10 +94,10 @@ def live_page_files(node: str, lessons: Sequence[Lesson], report: Callable[[str]
     wheels = {
         n: d for pin, files in packages.items() if pin.tool == "pip" for n, d in files.items()
     }
+    report("Simulating the animations of the lessons")
+    packed_lessons = _pack_lessons(lessons)
     report("Compiling the Python modules for the browser")
-    runtime = pack_runtime(
-        node, by_name["pyodide"], wheels | {"lessons.pickle": _pack_lessons(lessons)}
-    )
+    runtime = pack_runtime(node, by_name["pyodide"], wheels | {"lessons.pickle": packed_lessons})
     settings = {
         "fingerprint": simulator_fingerprint(),
         "sizes": {name: len(data) for name, data in runtime.items()},
@@ -147,7 +147,7 @@ def _pictures() -> Files:
     session = WatchSession(link.setup)
     while session.simulation.world.now < link.shown_from:
         view = fold(view, session.handle_command(Play(link.shown_from, 3_600 * SECOND)).facts)
-    scene = Scene(view, link.shown_from, source="sim", exported=True)
+    scene = Scene(view, link.shown_from, source="sim", exported=True, simulated_nodes=True)
     return {
         name: frame_to_svg(paint_screen("home", scene, *size)).encode()
         for name, size in PICTURES.items()

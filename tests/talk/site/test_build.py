@@ -180,3 +180,7 @@ def test_truncated_bytecode_is_compiled_again(
     path = precompile.cached_bytecode("a.py", b"a = 1")
     path.write_bytes(path.read_bytes()[:length])
     assert precompile.cached_bytecode("a.py", b"a = 1").stat().st_size > length
+
+
+def test_the_loading_pictures_say_that_the_cluster_is_simulated() -> None:
+    assert all(b"SIMULATED" in picture for picture in build._pictures().values())
