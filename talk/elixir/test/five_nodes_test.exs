@@ -39,7 +39,7 @@ defmodule FiveNodesTest do
     killed = for {name, {peer, _node, _pid}} <- nodes, not Process.alive?(peer), do: name
     # A restarted node needs a copy from every replica.
     for name <- @names -- killed, do: resume(nodes, name, Replica)
-    nodes = Enum.reduce(killed, nodes, &restart(&2, &1, apart()))
+    nodes = Enum.reduce(killed, Map.drop(nodes, killed), &restart(&2, &1, apart()))
     Agent.update(cluster, fn _ -> nodes end)
     join(nodes)
     clear(nodes)
@@ -307,6 +307,45 @@ defmodule FiveNodesTest do
       :ok = on(n, :n4, GenServer, :call, [Replica, missed])
       assert {"bo", :a} in on(n, :n5, MergingRoom, :answers, [@room])
       eventually(fn -> count(n, :n5, @room) == 3 end)
+    end
+
+    test "an answer reaches the room although it was merged into a stopped duplicate", %{n: n} do
+      for name <- @minority, do: cut(n, name)
+      for name <- [:n1, :n2, :n3], do: on(n, name, MergingRoom, :open, [@room])
+      [second, third] = for name <- [:n2, :n3], do: where(n, name, @room)
+      suspend(n, :n3, third)
+      request = [third, {:answer, "bo", :a}, :infinity]
+      player = Task.async(fn -> on(n, :n3, GenServer, :call, request) end)
+
+      eventually(fn ->
+        {:messages, messages} = on(n, :n3, Process, :info, [third, :messages])
+        List.keymember?(messages, :"$gen_call", 0)
+      end)
+
+      # The third room loses to the second, which loses to the first and stops.
+      heal(Map.delete(n, :n1), @room)
+      heal(n, @room)
+      eventually(fn -> not on(n, :n2, Process, :alive?, [second]) end)
+      eventually(fn -> count(n, :n1, @room) == 0 end)
+      resume(n, :n3, third)
+      assert Task.await(player, :infinity) == :got_it
+      eventually(fn -> count(n, :n1, @room) == 1 end)
+    end
+
+    test "a last copy is replicated although its node was slow during the failover", %{n: n} do
+      cut(n, @minority)
+      on(n, :n1, MergingRoom, :open, [@room])
+      eventually(fn -> on(n, :n1, MergingRoom, :answer, [@room, "bo", :a]) == :got_it end)
+      suspend(n, :n2, Replica)
+      n = kill(n, :n1)
+      join(n)
+      eventually(fn -> length(on(n, :n3, Placement, :reachable, [])) == 4 end)
+      on(n, :n3, MergingRoom, :open, [@room])
+      eventually(fn -> count(n, :n3, @room) == 0 end)
+      resume(n, :n2, Replica)
+      eventually(fn -> count(n, :n3, @room) == 1 end)
+      n = kill(n, :n2)
+      eventually(fn -> count(n, :n3, @room) == 1 end)
     end
 
     test "an isolated node acknowledges nothing", %{n: n} do

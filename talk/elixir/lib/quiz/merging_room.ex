@@ -9,9 +9,19 @@ defmodule Quiz.MergingRoom do
 
   Every write sends the whole set, which also repairs replicas that
   missed earlier writes. Large states need deltas instead.
+
+  A room can miss an acknowledged answer: a replica might be too slow
+  to reply during a failover, or a duplicate might merge into a room
+  that has just stopped. Each room therefore also compares its set
+  with the replicas every five seconds (anti-entropy).
+
+  An acknowledged answer is in the memory of at least two nodes. It
+  is lost if both fail before the room has copied it to another node.
   """
   use GenServer
   alias Quiz.{GlobalName, Placement, Replica, Rooms}
+
+  @anti_entropy_ms 5_000
 
   @doc "Starts a room on `node`, unless the room is already running."
   def open(room, node \\ node(), answers \\ MapSet.new()) do
@@ -38,18 +48,12 @@ defmodule Quiz.MergingRoom do
   @doc """
   Returns the set of `{player, choice}`, or `:try_again`.
 
-  Also reads the replicas (read repair), because a replica might have
-  been too slow to reply when the room started or merged.
+  Also reads the replicas (read repair). The set can be incomplete
+  while all nodes that store an answer are slow or unreachable.
   """
   def answers(room) do
-    with %MapSet{} = answers <- GlobalName.call(room, :answers) do
-      stored = Replica.read_all({__MODULE__, room})
-
-      if not MapSet.subset?(stored, answers),
-        do: GenServer.cast({:global, room}, {:merge, stored})
-
-      MapSet.union(answers, stored)
-    end
+    with %MapSet{} = answers <- GlobalName.call(room, :answers),
+         do: read_repair({:global, room}, room, answers)
   end
 
   @doc "Hands this node's rooms off to other nodes, if there are any."
@@ -68,6 +72,7 @@ defmodule Quiz.MergingRoom do
   @impl true
   def init(state) do
     :pg.monitor(Quiz, Replica)
+    Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
     {:ok, state, {:continue, :repair}}
   end
 
@@ -117,6 +122,28 @@ defmodule Quiz.MergingRoom do
   def handle_info({_ref, event, Replica, _pids}, state)
       when event in [:join, :leave] do
     {:noreply, state, {:continue, :repair}}
+  end
+
+  # A task waits for the replicas, so a slow one doesn't delay players.
+  def handle_info(:anti_entropy, {room, answers} = state) do
+    server = self()
+
+    Task.Supervisor.start_child(Quiz.Tasks, fn ->
+      replicate(room, read_repair(server, room, answers))
+    end)
+
+    Process.send_after(self(), :anti_entropy, @anti_entropy_ms)
+    {:noreply, state}
+  end
+
+  # Adds the replicas' answers, and sends any new ones to the room.
+  defp read_repair(server, room, answers) do
+    stored = Replica.read_all({__MODULE__, room})
+
+    if not MapSet.subset?(stored, answers),
+      do: GenServer.cast(server, {:merge, stored})
+
+    MapSet.union(answers, stored)
   end
 
   defp other_nodes, do: Placement.reachable() -- [node()]
