@@ -5,7 +5,7 @@
 #   kill NODE, restart NODE, pause NODE, resume NODE
 #   split NODE,NODE           drop all packets between these nodes and the other nodes
 #   mend                      end the split
-#   audit                     read every acknowledged answer back
+#   audit                     read every acknowledged answer back; fails if a room doesn't respond
 #
 # A command is done when the cluster has settled. The script prints the events of `stage.exs`, and
 # the players' totals. LOST is -1 before the first audit.
@@ -81,8 +81,9 @@ defmodule Final do
   defp execute(["audit"]) do
     execute(["final"])
     expected = get(:acknowledged)
-    # Duplicate rooms merge shortly after their names do.
-    lost = if settle(fn -> count_lost(expected) == 0 end), do: 0, else: count_lost(expected)
+    by_room = Enum.group_by(expected, &elem(&1, 0), &{elem(&1, 1), :b})
+    since = now()
+    lost = Enum.sum(for {room, answers} <- by_room, do: count_lost(room, answers, since))
     update(:audit, fn {_, _, audits} -> {lost, length(expected), audits + 1} end)
     report_load()
   end
@@ -106,15 +107,27 @@ defmodule Final do
     end
   end
 
-  defp count_lost(expected) do
-    stored =
-      for room <- @rooms,
-          %MapSet{} = answers <- [on(hd(@names -- get(:down)), MergingRoom, :answers, [room])],
-          {player, :b} <- answers,
-          into: MapSet.new(),
-          do: {room, player}
+  # Reads a room on every side of a netsplit, and retries because duplicate rooms might still be
+  # merging. A failed read doesn't show that an answer is lost.
+  defp count_lost(room, expected, since) do
+    replies = for name <- one_node_per_side(), do: on(name, MergingRoom, :answers, [room])
+    {sets, failures} = Enum.split_with(replies, &is_struct(&1, MapSet))
+    missing = Enum.reject(expected, fn answer -> Enum.any?(sets, &(answer in &1)) end)
 
-    Enum.count(expected, &(&1 not in stored))
+    cond do
+      missing == [] ->
+        0
+
+      ms(since) < @settle_within_ms ->
+        Process.sleep(@poll_every_ms)
+        count_lost(room, missing, since)
+
+      failures == [] and sets != [] ->
+        length(missing)
+
+      true ->
+        raise "#{room} did not respond, so it is unknown whether answers are lost"
+    end
   end
 
   # Printing inside the agent keeps the reports in order.
@@ -141,6 +154,15 @@ defmodule Final do
       if rooms != old_rooms, do: say(Enum.join(["runs", name | rooms], " "))
       update(:views, &Map.put(&1, name, {peers, rooms}))
     end
+  end
+
+  defp one_node_per_side do
+    views = get(:views)
+
+    Enum.uniq_by(@names -- get(:down), fn name ->
+      {peers, _rooms} = views[name] || {[], []}
+      Enum.sort([name | peers])
+    end)
   end
 
   defp connected?(side) do

@@ -5,6 +5,7 @@ The tests need `elixir`, `mix` and `erl` (Debian: elixir), and are skipped witho
 
 from __future__ import annotations
 
+import asyncio
 import os
 import re
 import signal
@@ -58,11 +59,23 @@ async def test_beam_nodes_execute_commands() -> None:
         await cluster.stop()
 
 
-async def test_final_design_loses_no_answer_in_a_kill() -> None:
+def acknowledged(cluster: BeamCluster) -> int:
+    cluster.take_new_facts()
+    return cluster.view.load.acknowledged if cluster.view.load else 0
+
+
+async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> None:
     cluster = BeamCluster(final=True)
     try:
-        for command in ("final", "kill n3", "audit"):
+        for command in ("final", "kill n3", "split n1,n2"):
             await cluster.perform(tuple(command.split()))
+        # Let both sides acknowledge answers that the other side doesn't have.
+        enough = acknowledged(cluster) + 30
+        for _ in range(300):
+            if acknowledged(cluster) >= enough:
+                break
+            await asyncio.sleep(0.1)
+        await cluster.perform(("audit",))
         cluster.take_new_facts()
         assert cluster.live, cluster.error_message
         assert cluster.view.load is not None
