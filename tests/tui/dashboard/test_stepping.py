@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import get_args
 
 import pytest
@@ -48,6 +49,9 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
         assert state.sentence in text
         assert all(f"{m.sender} → {m.receiver}" in text for m in state.messages)
         assert all(f"│ {replica.node} " in "\n".join(lines) for replica in state.replicas)
+        phone = "\n".join(paint_screen("flow", scene, 64, 52).lines())
+        for title in ("Sequence", "In flight", "Replicas"):
+            assert re.search(f"(?m)^╭ {title}[^╭]{{40,}}?╮$", phone), title
         for size in ((40, 12), (100, 12), (40, 30), (60, 18), (60, 20), (120, 36), (200, 60)):
             lines = paint_screen("flow", scene, *size).lines()
             assert "STEP" in lines[1]

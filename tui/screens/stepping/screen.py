@@ -24,13 +24,17 @@ _FULL_SIZE_MIN: Final = (60, 15)
 _WIDE: Final = 110
 _TALL: Final = 27
 """Height of the body from which the replicas get a row of panels of their own."""
+_PORTRAIT: Final = (80, 18)
+"""A box that is narrower and at least as high, as on a phone, has its panels in one column."""
+_CHOICE_ROWS: Final = 8
+_SEQUENCE_ROWS_MIN: Final = 8
 
 
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame, steps = Frame(width, height), scene.stepping
     assert steps is not None
     body = body_box(width, height)
-    if width < _FULL_SIZE_MIN[0] or body.height < _FULL_SIZE_MIN[1]:
+    if width < _FULL_SIZE_MIN[0] or body.height < _FULL_SIZE_MIN[1] or _is_portrait(body):
         paint_compact(frame, scene, body)
     else:
         _paint_panels(frame, scene, steps, body)
@@ -57,12 +61,31 @@ def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> Non
     paint_selected(frame, steps, selected)
 
 
+def _is_portrait(box: Box) -> bool:
+    return box.width < _PORTRAIT[0] and box.height >= _PORTRAIT[1]
+
+
+def _paint_column(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
+    """Draw the sequence if it fits, and below it the choices and the replicas."""
+    replica_rows = min(len(steps.state.replicas) + 2, box.height // 2) * bool(steps.state.replicas)
+    choices, replicas = box.split_bottom(replica_rows)
+    if choices.height >= _SEQUENCE_ROWS_MIN + _CHOICE_ROWS:
+        sequence, choices = choices.split_bottom(_CHOICE_ROWS)
+        paint_sequence(frame, scene, steps, sequence)
+    paint_choices(frame, scene, steps, choices)
+    paint_replicas(frame, scene, steps.state, replicas)
+
+
 def paint_compact(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw only the choices, the replicas and the last step, for a box of about 80 by 11 cells.
-    A narrow box has no room for the replicas.
+    A narrow box has no room for the replicas, unless it is high enough for a column of panels.
     """
     if (steps := scene.stepping) is not None:
+        is_portrait = _is_portrait(box)
         box = _paint_sentence(frame, box, steps.state, titled=False)
+        if is_portrait:
+            _paint_column(frame, scene, steps, box)
+            return
         if box.width < _FULL_SIZE_MIN[0]:
             paint_choices(frame, scene, steps, box)
             return
