@@ -19,6 +19,7 @@ from cluster.values.members import NodeId
 from cluster.values.steps import MESSAGE_VERBS, parse_step
 from talk.deck.model import Act
 from talk.learn.backends import LessonBackend, PacedLessonBackend
+from talk.learn.card import ANSWER_TARGET
 from talk.learn.controls import UserControl, control_for_action, is_same_step
 from talk.learn.lesson import Lesson
 from talk.learn.menu import DIGITS, LessonMenu
@@ -294,9 +295,14 @@ class TutorialApp(MasterlessApp):
         return state.lesson is self.menu.lesson
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
-        if self.in_menu and self.menu.handle_click(message.hit.target):
+        target = message.hit.target
+        if self.in_menu and self.menu.handle_click(target):
             message.prevent_default()
             self.action_do("run")
+        elif isinstance(target, str) and target.startswith(ANSWER_TARGET):
+            message.prevent_default()
+            if self.session is not None and self.session.state.has_open_question:
+                self._choose_answer(self.session.state, int(target.removeprefix(ANSWER_TARGET)))
 
     def _handle_lesson_key(self, action: Action) -> bool:
         """Handle a keyboard shortcut that has a special meaning during a lesson.

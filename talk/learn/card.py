@@ -21,6 +21,8 @@ from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
+ANSWER_TARGET: Final = "answer:"
+"""Prefix of the click target of an answer, which ends with the answer's number."""
 _WORD: Final = re.compile(r"\s+|\S+")
 _BOLD: Final = ("title", "accent", "good", "warn")
 _ROOMY_ROWS: Final = 12
@@ -30,6 +32,7 @@ _ROOMY_ROWS: Final = 12
 class CardLine(NamedTuple):
     text: StyledText
     selected: bool = False
+    answer: int = 0
 
 
 def wrap_paragraph(paragraph: Paragraph, width: int) -> list[CardLine]:
@@ -53,7 +56,7 @@ def wrap_paragraph(paragraph: Paragraph, width: int) -> list[CardLine]:
             used = indent
         lines[-1] += word
         used += size
-    return [CardLine(line, paragraph.selected) for line in lines]
+    return [CardLine(line, paragraph.selected, paragraph.answer) for line in lines]
 
 
 def paginate(sections: Sequence[Section], width: int, rows: int) -> list[list[CardLine]]:
@@ -126,6 +129,9 @@ def paint_card(
         cap, instruction = "enter", f"Read on (page {page + 1} of {len(pages)})."
     _paint_prompt(card, prompt, cap, instruction)
     paste_popup(frame, card, box)
+    for y, line in enumerate(pages[page], start=box.y + top):
+        if line.answer and state.has_open_question:
+            frame.hit(box.x + area.x, y, area.width, 1, f"{ANSWER_TARGET}{line.answer}")
     if cap == "enter" and not typed_text:
         frame.hit(box.x + prompt.x, box.y + prompt.y, prompt.width, 1, Button("run"))
     return len(pages)

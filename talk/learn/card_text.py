@@ -31,6 +31,8 @@ class Paragraph(NamedTuple):
     marker: tuple[str, str] = ("", "")
     """The bullet or symbol before the first line, and its role."""
     selected: bool = False
+    answer: int = 0
+    """The number of the answer that the paragraph offers, or 0."""
 
 
 Section = list[Paragraph]
@@ -60,6 +62,7 @@ def card_sections(state: LessonState) -> list[Section]:
                 _to_styled_text(answer.text),
                 (f"{'●' if n == choice else '○'} {n + 1} ", "accent"),
                 n == choice,
+                n + 1,
             )
             for n, answer in enumerate(step.choices)
         ]

@@ -8,6 +8,7 @@ import pytest
 
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson, tutorial
+from tui.dashboard.frame_widget import FrameView
 
 WRITE = ("w", *"cat", "enter", *"meow", "enter")
 
@@ -36,6 +37,22 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
         await reader.press("enter", "enter")
         assert reader.app.in_menu
     assert CompletedLessons(tmp_path / "progress").names == {short_lesson().progress_id}
+
+
+@pytest.mark.slow
+async def test_a_click_chooses_an_answer(tmp_path: Path) -> None:
+    async with tutorial(tmp_path / "progress") as reader:
+        await reader.press("enter")
+        await reader.press(*WRITE)
+        await reader.press("enter")
+        for number in (2, 1):
+            frame = reader.app.frame(reader.app.displayed_scene(), 80, 24)
+            (y,) = (y for y, line in enumerate(frame.lines()) if f"○ {number} " in line)
+            hit = frame.click_region_at(40, y)
+            assert hit is not None
+            reader.app.post_message(FrameView.Chosen(hit, 40))
+            await reader.until(lambda index=number - 1: reader.state.choices.get(1) == index)
+        assert reader.state.next_action == "act"
 
 
 @pytest.mark.slow
