@@ -38,6 +38,8 @@ class PageStatus(Struct, frozen=True):
     """The text of the lesson's page, or the highlighted entry of a list."""
     prompt: tuple[str, str] = ("", "")
     """The key that continues the lesson, and what it does."""
+    button: str = ""
+    """What the page's button for that key does. It is empty if the button is disabled."""
 
 
 class PageApp(MasterlessApp):

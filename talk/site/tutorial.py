@@ -13,6 +13,7 @@ from talk.learn.app import TutorialApp
 from talk.learn.backends import PacedLessonBackend
 from talk.learn.card_text import card_sections, next_key_prompt
 from talk.learn.cli import SEED
+from talk.learn.controls import control_for_action
 from talk.learn.lesson import Lesson
 from talk.learn.progress import CompletedLessons
 from talk.pictures.animations import Film
@@ -47,13 +48,12 @@ class PageTutorial(PageApp, TutorialApp):
 
     def _press_prompted_key(self) -> None:
         """Press the key that the card asks for. For a write, Enter fills in the whole command."""
-        key = self.status(self.displayed_scene()).prompt[0]
-        if not key or self.faults.busy or self.keys.operations.busy:
+        status = self.status(self.displayed_scene())
+        key = status.prompt[0]
+        if not status.button or self.faults.busy or self.keys.operations.busy:
             return
         if self.command_line.line is not None:
             self.command_line.key("enter", None)
-        elif not self.in_menu and self.session and self.session.state.next_action == "choose":
-            self.action_do("next_node")
         else:
             self.action_do("run" if key == "w" else BOUND.get(key, "run"))
 
@@ -64,7 +64,8 @@ class PageTutorial(PageApp, TutorialApp):
             done = " Completed." if lesson.progress_id in self.completed.names else ""
             entry = f"Lesson {lesson.number} of {len(self.lessons)}: {lesson.title}.{done}"
             texts = (entry, "The up and down arrows choose a lesson.")
-            return replace(status, paragraphs=texts, prompt=("enter", "Open this lesson."))
+            label = "Open this lesson."
+            return replace(status, paragraphs=texts, prompt=("enter", label), button=label)
         if (session := self.session) is None or self._is_starting():
             return status
         state = session.state
@@ -74,11 +75,19 @@ class PageTutorial(PageApp, TutorialApp):
             for paragraph in section
         )
         typed = scene.typing.text if scene.typing is not None else ""
+        key, label = prompt = next_key_prompt(state, session.activity_text, typed, scene.selected)
+        if key and not typed and self._page < self._pages - 1:
+            prompt = ("enter", label := "Read on.")
+        elif not key or state.next_action == "choose":  # Only the reader makes a prediction.
+            label = ""
+        elif key == "w":
+            label = f"Type the command :{control_for_action(state.step.action).command}"
         return replace(
             status,
             lesson=state.lesson.number,
             paragraphs=(state.step.title, *paragraphs),
-            prompt=next_key_prompt(state, session.activity_text, typed, scene.selected),
+            prompt=prompt,
+            button=label,
         )
 
 
@@ -86,6 +95,8 @@ def create_tutorial(page: Page, number: int, appearance: AppearanceOptions) -> P
     """Create the tutorial. It starts the lesson with this number, or else shows the list."""
     lessons, film = load_lessons()
     first = next((lesson for lesson in lessons if lesson.number == number), None)
+    if number and first is None:
+        page.send("warning", text=f"This site has no lesson {number}. Choose one from the list.")
     completed = CompletedLessons(
         PROGRESS_FILE, lambda: page.send("progress", text=PROGRESS_FILE.read_text("utf-8"))
     )

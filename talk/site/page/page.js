@@ -11,10 +11,10 @@ const settings = JSON.parse(document.body.dataset.settings);
 const isTouch = matchMedia("(pointer: coarse)").matches;
 const jobs = new Map();
 let terminal, worker;
-let shown = { mode: "cluster", lesson: 0, prompt: ["", ""] };
+let shown = { mode: "cluster", lesson: 0, prompt: ["", ""], button: "" };
 
 const send = (message) => worker?.postMessage(JSON.stringify(message));
-const type = (text) => send({ type: "input", text });
+const type = (text) => send({ type: "input", text: text.toWellFormed() }); // Python rejects a lone surrogate.
 const setFragment = (text) => history.replaceState(null, "", text ? `#${text}` : location.pathname + location.search);
 
 function storage(use) {
@@ -103,6 +103,8 @@ function announce(id, paragraphs) {
 function showStatus({ status: next }) {
   // With the lesson in the URL, reloading restarts it, as Ctrl+R does in a terminal.
   if (next.mode !== shown.mode || next.lesson !== shown.lesson) setFragment(next.lesson && `lesson=${next.lesson}`);
+  // A warning is about the run that ends here.
+  if (next.mode !== shown.mode && shown.live) element("warning").textContent = "";
   shown = next;
   document.body.dataset.mode = shown.mode;
   if (shown.verdict && document.body.dataset.state === "loading") document.body.dataset.state = "replaying";
@@ -114,8 +116,8 @@ function showStatus({ status: next }) {
   announce("verdict", [shown.verdict]);
   announce("notice", [shown.notice]);
   announce("text", [...shown.paragraphs, shown.prompt.filter(Boolean).join(": ")]);
-  element("next").disabled = !shown.prompt[0];
-  element("next").textContent = shown.prompt[1] || "Continue";
+  element("next").disabled = !shown.button;
+  element("next").textContent = shown.button || shown.prompt[1] || "Continue";
 }
 
 function share({ text }) {
@@ -179,7 +181,7 @@ async function start() {
     fragment: location.hash,
     fingerprint: settings.fingerprint,
     size: [120, 36],
-    progress: storage((store) => store.getItem(PROGRESS_KEY)) ?? "",
+    progress: storage((store) => store.getItem(PROGRESS_KEY))?.toWellFormed() ?? "",
     motion: !matchMedia("(prefers-reduced-motion: reduce)").matches,
   };
   worker = startWorker({ visit }, (message) => opened.then(() => HANDLERS[message.type](message)));

@@ -27,6 +27,7 @@ from tests.chromium import NEEDS_CHROMIUM, Browser, Page, chromium
 from tests.talk.site.hosting import (
     LIVE,
     PATIENCE_S,
+    PREFIX,
     SCREEN,
     centre_of,
     click,
@@ -47,6 +48,13 @@ pytestmark = [
 ]
 VERDICT = "document.getElementById('verdict').textContent"
 TEXT = "document.getElementById('text').textContent"
+WARNING = "document.getElementById('warning').textContent"
+NEXT = "document.getElementById('next')"
+FIRST_ANSWER = """[...document.querySelector('.xterm-rows').children]
+    .filter((row) => /○\\s1\\s/.test(row.textContent))
+    .map((row) => [row.getBoundingClientRect(), row.textContent.search(/○\\s1\\s/) + 3])
+    .map(([box, x]) => [box.x + (box.width * x) / terminal.cols, box.y + box.height / 2])[0]"""
+DAMAGE_PROGRESS = f"try {{ localStorage['masterless-lessons:{PREFIX}'] = '\\ud800' }} catch {{}}"
 OWN_LESSON = """\
 ---
 title: A lesson of our course
@@ -140,7 +148,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     page = await host.browser.open(other, size=(390, 844), phone=True)
     await wait_for(page, f"{LIVE} && {VERDICT}.includes('n3')")
     await wait_for(page, f"{TEXT} === {json.dumps(sentence)}")
-    assert await page.evaluate("document.getElementById('warning').textContent") == MAY_DIFFER
+    assert await page.evaluate(WARNING) == MAY_DIFFER
     assert await page.evaluate("document.documentElement.scrollWidth") <= 390
     await tap(page, *await centre_of(page, "[data-button=share]"))
     await wait_for(page, f"location.href === {json.dumps(url)}")
@@ -148,9 +156,9 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
 
 
 async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
-    page = await host.browser.open(f"{host.url}#nodes=<img src=x>")
+    page = await host.browser.open(f"{host.url}#nodes=<img src=x>", first=DAMAGE_PROGRESS)
     await wait_for(page, LIVE)
-    assert "<img src=x>" in await page.evaluate("document.getElementById('warning').textContent")
+    assert "<img src=x>" in await page.evaluate(WARNING)
     for key, is_kept in (("r", "ctrlKey"), ("l", "metaKey"), ("F5", ""), ("Tab", "shiftKey")):
         event = json.dumps(
             {"key": key, "keyCode": {"F5": 116, "Tab": 9}.get(key, 82), is_kept: True}
@@ -171,11 +179,20 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
     await wait_for(page, "!document.hidden")
     await click(page, ".cluster[data-button=switch]")
     await wait_for(page, f"{SCREEN}.includes('A lesson of our course')")
+    await wait_for(page, f"!{WARNING}")
+    buttons: dict[str, bool] = {}
     async with asyncio.timeout(2 * PATIENCE_S):
-        while not await page.evaluate("Object.values(localStorage).join()"):
-            await click(page, "#next")
+        while not await page.evaluate("Object.values(localStorage).join().includes('1-saved')"):
+            label, is_disabled = await page.evaluate(f"[{NEXT}.textContent, {NEXT}.disabled]")
+            buttons[label] = is_disabled
+            if label.startswith("Choose your answer"):
+                if (answer := await page.evaluate(FIRST_ANSWER)) is not None:
+                    await page.click(*answer)
+            elif not is_disabled:
+                await click(page, "#next")
             await asyncio.sleep(0.2)
-    assert "1-saved" in await page.evaluate("Object.values(localStorage).join()")
+    assert {off for label, off in buttons.items() if label.startswith("Choose your")} == {True}
+    assert not any(label.startswith("Press w") for label in buttons)
     assert_clean(page, host)
     await page.close()
 
