@@ -70,7 +70,8 @@ class PageTutorial(PageApp, TutorialApp):
             return status
         state = session.state
         paragraphs = (
-            "".join(text for text, _ in paragraph.text) + " (selected)" * paragraph.selected
+            "".join(text for text, _ in (paragraph.marker, *paragraph.text))
+            + " (selected)" * paragraph.selected
             for section in card_sections(state)
             for paragraph in section
         )

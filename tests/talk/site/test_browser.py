@@ -186,6 +186,7 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
             label, is_disabled = await page.evaluate(f"[{NEXT}.textContent, {NEXT}.disabled]")
             buttons[label] = is_disabled
             if label.startswith("Choose your answer"):
+                await wait_for(page, f"/[○●] 2 /.test({TEXT}) || !/Choose your/.test({TEXT})")
                 if (answer := await page.evaluate(FIRST_ANSWER)) is not None:
                     await page.click(*answer)
             elif not is_disabled:
