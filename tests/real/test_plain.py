@@ -33,7 +33,7 @@ def test_a_plain_demo_prints_dated_lines_and_ends_with_an_audit(tmp_path: Path) 
     lines = ran.stdout.splitlines()
     assert [line for line in lines if not LINE.fullmatch(line)] == []
     assert lines[0].endswith("seed 7, 3 nodes, demo profile")
-    assert any("3 nodes agree" in line for line in lines)
+    assert any("3 nodes serve reads and writes" in line for line in lines)
     assert "acknowledged answers that were checked are readable" in lines[-1]
     assert list(tmp_path.iterdir()) == []
 
