@@ -187,7 +187,7 @@ class BeamNetwork(LabLinks):
 
 
 async def _first_of(*awaitables: Awaitable[object]) -> None:
-    """Wait until one of the awaitables has finished, and cancel the others."""
+    """Wait until one of the awaitables has finished, and cancel the remaining ones."""
     futures = [asyncio.ensure_future(each) for each in awaitables]
     try:
         await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
