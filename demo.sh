@@ -303,6 +303,13 @@ run_tests() {
     # Many container images disable bytecode files. Every worker, and every program that a test
     # starts, would then compile the project again.
     unset PYTHONDONTWRITEBYTECODE
+    if [ ! -d tests/__pycache__ ]; then
+        # Without bytecode files, all workers would compile the same tests at the same time. Compile
+        # each half once instead. The real run below reports any errors.
+        "$python" -m pytest --collect-only tests/tui >/dev/null 2>&1 &
+        "$python" -m pytest --collect-only --ignore tests/tui >/dev/null 2>&1 || true
+        wait
+    fi
     "$python" -m pytest -n "$workers" --dist loadgroup -m "$slow" "$@" ||
         fail "tests failed; see above."
 }

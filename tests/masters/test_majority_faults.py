@@ -43,6 +43,7 @@ def check(seed: int) -> None:
     assert not shared_terms(storm), f"seed {seed}: terms {shared_terms(storm)} had two masters"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", NORMAL)
 def test_majority_is_linearizable_under_random_faults(seed: int) -> None:
     check(seed)
@@ -62,6 +63,7 @@ def test_majority_is_linearizable_on_many_more_seeds(seed: int) -> None:
     check(seed)
 
 
+@pytest.mark.slow
 def test_checker_detects_writes_lost_by_failover() -> None:
     storm = Storm(1, "failover")
     found = judged(storm)
@@ -93,6 +95,7 @@ def seen_within(limit: int, first: int = 1) -> int:
     return 0
 
 
+@pytest.mark.slow
 def test_checker_detects_a_master_that_commits_alone(monkeypatch: pytest.MonkeyPatch) -> None:
     def alone(self: MasterWrites, number: int, holder: NodeId) -> None:
         self._is_committed = bool

@@ -87,6 +87,7 @@ def test_possible_data_loss_is_reported_when_a_quorum_returns_with_new_disks() -
     assert not suspects(world)
 
 
+@pytest.mark.slow
 def test_replacing_disks_one_at_a_time_loses_nothing() -> None:
     world = written()
     for name in LOST:
@@ -118,6 +119,7 @@ def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None
     assert found(world) == len(KEYS)
 
 
+@pytest.mark.slow
 def test_draining_and_undraining_clears_the_data_loss_warning() -> None:
     """An operator drains and undrains a node to confirm that its old disk is permanently lost."""
     world = written()

@@ -75,6 +75,7 @@ def assert_nothing_left(nodes: list[dict[str, Any]], tmp: Path) -> None:
     assert left == []
 
 
+@pytest.mark.slow
 def test_sigkill_of_the_parent_cleans_up_even_a_paused_node(tmp_path: Path) -> None:
     with up(tmp_path) as (process, nodes):
         assert [path.name.startswith("masterless-") for path in tmp_path.iterdir()] == [True]

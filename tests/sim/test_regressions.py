@@ -197,5 +197,6 @@ def test_node_forgotten_before_it_learns_its_cluster_identity_is_notified() -> N
     assert result.broken is None, result.broken.message
 
 
+@pytest.mark.slow
 def test_final_reads_advance_the_time_when_a_node_rejects_them_at_once() -> None:
     assert run_trial(draw_options(390, "hell", 30 * SECOND, majority=True)).broken is None

@@ -82,6 +82,7 @@ def test_worker_death_raises_an_error() -> None:
         worker.stop()
 
 
+@pytest.mark.slow
 def test_a_pool_answers_every_request_of_every_queue() -> None:
     with WorkerPool[int, int](f"{HERE}:Total", int, [{}, {}]) as pool:
         found = sorted(pool.play([1, 2], [3, 4]))

@@ -198,6 +198,7 @@ def test_diverged_replicas_are_merged_in_both_directions(world: World) -> None:
     assert {s.value for s in response.versions.siblings} >= {b"left", b"right"}
 
 
+@pytest.mark.slow
 def test_node_that_silently_lost_its_records_is_repaired(world: World) -> None:
     """The node's metadata is intact, so only the tree comparison can detect the loss."""
     fill(world, 300)
@@ -217,6 +218,7 @@ def test_a_wiped_node_converges(world: World) -> None:
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
 
 
+@pytest.mark.slow
 def test_every_step_of_a_comparison_is_bounded() -> None:
     repair = replace(
         DEMO.repair, page_bytes=2_000, leaves_per_round=4, keys_per_message=3, tree_leaves=8,
@@ -242,6 +244,7 @@ def test_every_step_of_a_comparison_is_bounded() -> None:
     assert any(isinstance(b, LeafRecords) and b.upto for b in said)
 
 
+@pytest.mark.slow
 def test_unresponsive_peer_does_not_block_comparisons_with_other_peers(
     world: World,
 ) -> None:
@@ -336,6 +339,7 @@ def test_invalid_keys_from_peers_are_not_stored(world: World) -> None:
     assert held == [False, True, False]
 
 
+@pytest.mark.slow
 def test_in_flight_writes_are_not_mistaken_for_differences(world: World) -> None:
     fill(world, 50)
     world.until(lambda: clean(world), 3 * PERIOD)

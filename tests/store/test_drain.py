@@ -251,6 +251,7 @@ def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: Worl
     assert not world.node("n3").transfers.receiving
 
 
+@pytest.mark.slow
 def test_two_leaves_and_a_join_can_overlap(world: World) -> None:
     requests = [world.ask(name, LeaveCommand()) for name in ("n2", "n4")]
     world.start("n6", ("n1",))

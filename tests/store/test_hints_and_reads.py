@@ -149,6 +149,7 @@ def test_no_replica_is_dropped_while_an_owner_is_down() -> None:
         assert holders(world, key) - {NodeId("n5")} == before[key]
 
 
+@pytest.mark.slow
 def test_replica_count_never_drops_during_a_rebalance() -> None:
     world = ring(4)
     for key in keys(100):
@@ -162,6 +163,7 @@ def test_replica_count_never_drops_during_a_rebalance() -> None:
     assert world.told(CopiesDropped)
 
 
+@pytest.mark.slow
 def test_write_during_a_rebalance_is_not_dropped_with_the_old_replica() -> None:
     world = ring(4)
     for key in keys(60):

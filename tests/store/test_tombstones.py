@@ -252,6 +252,7 @@ def test_member_unknown_to_the_proposer_blocks_reaping(world: World) -> None:
     assert [answer for answer in answers if getattr(answer, "agreed", None)] == []
 
 
+@pytest.mark.slow
 def test_tombstone_is_proposed_again_after_a_lost_commit(world: World) -> None:
     key = b"key"
     put(world, "n1", key, b"old")

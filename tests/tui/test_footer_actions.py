@@ -55,6 +55,7 @@ def test_no_key_is_bound_twice() -> None:
     assert len(names) == len(set(names))
 
 
+@pytest.mark.slow
 async def test_s_restarts_the_stopped_node_and_r_replays_its_failure_slowly() -> None:
     hands = FakeHands()
     hands.go.set()
@@ -83,6 +84,7 @@ async def test_r_without_a_failure_stays_live() -> None:
         assert (app.displayed_scene().notice, app.feed.playback.following) == (NO_FAILURE, True)
 
 
+@pytest.mark.slow
 def test_replay_in_a_recording_returns_to_where_it_started() -> None:
     timeline, view = LiveBuffer(), ClusterView()
     for fact in story():

@@ -18,6 +18,7 @@ HURTING: tuple[FaultOrder, ...] = ("isolate", "isolate", "partition", "pause", "
 MENDING: tuple[FaultOrder, ...] = ("undo", "undo", "heal", "resume", "start")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(30))
 def test_only_nodes_with_injected_faults_have_incidents(seed: int) -> None:
     rng = Random(seed)

@@ -118,6 +118,7 @@ def test_plan_warns_about_too_few_replicas_and_rejects_unknown_nodes() -> None:
         plan_rebalance(view_of(world), world.now, (), (N5,))
 
 
+@pytest.mark.slow
 def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     world = World(6)
     world.until(world.agreed, 10, "a ring")

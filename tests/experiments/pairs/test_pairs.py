@@ -79,6 +79,7 @@ def test_pause_causes_a_death_under_heartbeats_but_not_under_swim() -> None:
     assert values(record, "ring-changes")[1] == 0
 
 
+@pytest.mark.slow
 def test_broken_link_causes_false_deaths_only_without_indirect_probes() -> None:
     record = judged(run_experiment("own-link", SEED))
     assert values(record, "false-deaths") == (8, 0)
@@ -88,6 +89,7 @@ def test_broken_link_causes_false_deaths_only_without_indirect_probes() -> None:
     assert values(record, "indirect-acks")[1] >= 2 * missed
 
 
+@pytest.mark.slow
 def test_crash_evidence_more_than_halves_the_detection_time() -> None:
     record = play_once("death-alike", SEED)
     wrong, right = values(judged(record), "detection-kill")

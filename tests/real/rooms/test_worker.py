@@ -183,6 +183,7 @@ def test_a_room_whose_init_kills_the_worker_is_not_opened(node: Node) -> None:
     assert node.call("unborn")["error"] == "no such room"
 
 
+@pytest.mark.slow
 def test_an_idle_worker_that_dies_fails_no_call(node: Node) -> None:
     node.open("idle")
     pid = node.call("idle")["pid"]

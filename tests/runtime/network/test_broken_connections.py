@@ -172,6 +172,7 @@ def call_frame(number: int) -> bytes:
     return encode_frame(Packet("test", NOBODY, 0, 0, 0, False, call))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loop", LOOPS)
 def test_answer_for_a_client_that_is_disconnecting_is_dropped(loop: str) -> None:
     async def scenario() -> None:
@@ -188,6 +189,7 @@ def test_answer_for_a_client_that_is_disconnecting_is_dropped(loop: str) -> None
     assert escaped_exceptions(loop, scenario) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loop", LOOPS)
 def test_dialled_program_that_sends_first_leaves_no_connection_behind(loop: str) -> None:
     hello = Packet("test", NodeId("b"), 1, 0, 0, False, Hello(Address("127.0.0.1:0")))
@@ -211,6 +213,7 @@ def test_dialled_program_that_sends_first_leaves_no_connection_behind(loop: str)
     assert escaped_exceptions(loop, scenario) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("loop", LOOPS)
 def test_datagram_socket_works_after_send_errors(loop: str, keyring: Keyring | None) -> None:
     async def scenario() -> None:

@@ -30,6 +30,7 @@ def first_broken(faults: FaultsName, known: int = 1) -> str:
     return "none"
 
 
+@pytest.mark.slow
 def test_merge_that_keeps_only_one_side_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     def coin(_self: QuizBehaviour, a: Quiz, b: Quiz) -> Quiz:
         return max(a, b, key=encode_quiz)

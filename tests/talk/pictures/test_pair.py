@@ -58,6 +58,7 @@ def test_running_pair_shows_each_step_as_it_is_reported() -> None:
     assert said[-1].removeprefix("right way: ") in late, "the newest step is always shown"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", SHOWN)
 @pytest.mark.wording
 def test_a_large_picture_has_every_number_and_every_claim(name: str) -> None:

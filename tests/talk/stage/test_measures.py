@@ -144,6 +144,7 @@ BY_HAND = {"terms-refused", "answers-in"}
 """Measures that are tested below with handwritten facts."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "story", "moment", "relation", "bound"),
     [pytest.param(*row, id=f"{row[0]} {row[2]}") for row in ROWS],

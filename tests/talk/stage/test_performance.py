@@ -204,6 +204,7 @@ async def test_a_new_cluster_begins_with_an_empty_view() -> None:
     await told.stop()
 
 
+@pytest.mark.slow
 async def test_transient_state_during_an_action_is_observed() -> None:
     # 400 answers take more than a simulated second, in which n3 is suspected and declared dead.
     claims = (

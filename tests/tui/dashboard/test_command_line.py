@@ -87,6 +87,7 @@ async def test_filter_applies_while_typed_and_persists_across_screens() -> None:
         assert app.state.selection.filter == ""
 
 
+@pytest.mark.slow
 async def test_escape_in_the_filter_prompt_clears_the_filter() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="events"))
     async with app.run_test(size=(80, 24)) as pilot:
@@ -96,6 +97,7 @@ async def test_escape_in_the_filter_prompt_clears_the_filter() -> None:
         assert app.state.selection.filter == ""
 
 
+@pytest.mark.slow
 async def test_at_command_seeks_to_a_time() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:

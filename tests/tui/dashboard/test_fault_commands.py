@@ -38,6 +38,7 @@ async def test_commands_cut_partition_and_heal_links() -> None:
     assert hands.done[:5] == ["cut n1 n3", "partition n1 n2", "heal", "undo", "slow n2 1000"]
 
 
+@pytest.mark.slow
 async def test_fault_on_an_attached_cluster_needs_confirmation() -> None:
     hands = ready()
     app = dashboard(

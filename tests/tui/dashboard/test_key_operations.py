@@ -50,6 +50,7 @@ def writable(store: RecordingStore | None) -> MasterlessApp:
     return dashboard(hands=FakeHands(), options=DashboardOptions(screen="events", store=store))
 
 
+@pytest.mark.slow
 async def test_prompt_writes_through_the_selected_node_and_follows_the_key() -> None:
     store = RecordingStore()
     app = writable(store)

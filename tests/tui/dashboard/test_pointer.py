@@ -45,6 +45,7 @@ async def turn(pilot: Pilot[int], step: int, at: tuple[int, int]) -> None:
     await pilot.pause()
 
 
+@pytest.mark.slow
 async def test_tabs_and_footer_actions_are_buttons() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:
@@ -119,6 +120,7 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
         await see(pilot, lambda: "more line" not in shown(app))
 
 
+@pytest.mark.slow
 async def test_tab_selects_a_link_enter_follows_it_and_backspace_returns() -> None:
     app = dashboard(DEAD, options=DashboardOptions(screen="home"))
     async with app.run_test(size=(120, 36)) as pilot:

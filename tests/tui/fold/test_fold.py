@@ -317,6 +317,7 @@ def test_marks_label_the_stages_of_a_failure() -> None:
     assert labels == ["n4 killed", "n4 suspected", "n4 dead", "n4 started again", "n4 back"]
 
 
+@pytest.mark.slow
 def test_partitions_are_transferred_gradually() -> None:
     off = KILLED + 9 * SECOND + 700_000
     node = view_at(off, removed_story).nodes[N1]

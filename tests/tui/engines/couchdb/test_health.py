@@ -87,6 +87,7 @@ async def test_split_is_judged_for_each_side(
     assert (stages(seen, C4)[RECONNECT], stages(seen, C1)) == (state, {})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("suffix", [[46, 49], [46, 50]], ids=["same-second", "later"])
 async def test_database_created_on_both_sides_of_a_split(
     cluster: FakeCluster, inspector: Inspector, suffix: list[int]
@@ -141,6 +142,7 @@ async def test_member_without_shards_and_cluster_without_databases(
     assert (await inspector.finds("no-databases")).status.fine
 
 
+@pytest.mark.slow
 async def test_missed_updates_are_found_by_the_checkpoints(
     cluster: FakeCluster, inspector: Inspector, monkeypatch: pytest.MonkeyPatch
 ) -> None:

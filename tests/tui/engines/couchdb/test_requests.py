@@ -133,6 +133,7 @@ async def test_unknown_database_is_a_usage_error(cluster: FakeCluster) -> None:
     assert await process.wait() == 2
 
 
+@pytest.mark.slow
 async def test_traffic_excludes_the_logins_of_the_inspector(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
