@@ -124,7 +124,7 @@ class BeamCluster:
         self._command_lock = asyncio.Lock()
         self._starting: asyncio.Task[None] | None = None
         self._modified = False
-        self._awaited = False
+        self.is_awaited = False
         """Whether a caller is waiting for the nodes to start."""
         self.stretch = 1.0
         """The measured slowdown factor of this machine, at least 1."""
@@ -149,7 +149,7 @@ class BeamCluster:
     def start_in_background(self) -> None:
         """Start the nodes in the background, unless they have already been started."""
         if self._starting is None:
-            self._awaited = False
+            self.is_awaited = False
             self._starting = asyncio.create_task(self._start())
 
     async def _start(self) -> None:
@@ -187,7 +187,7 @@ class BeamCluster:
                 await asyncio.wait([waiting], timeout=1)
                 if waiting.done():
                     return waiting.result()
-                if self._awaited or not is_prefetch:
+                if self.is_awaited or not is_prefetch:
                     spent += monotonic() - before
             raise TimeoutError
         finally:
@@ -261,11 +261,14 @@ class BeamCluster:
             self.view = fold(self.view, facts)
             self._facts += facts
 
-    async def perform(self, words: tuple[str, ...]) -> str:
-        """Wait for the nodes to start, and then run a command. Raise `BeamError` on failure."""
+    async def perform(self, words: tuple[str, ...], *, is_prefetch: bool = False) -> str:
+        """Wait for the nodes to start, and then run a command. Raise `BeamError` on failure.
+
+        With `is_prefetch`, the start doesn't time out until `is_awaited` is set.
+        """
         self.start_in_background()
         assert self._starting is not None
-        self._awaited = True
+        self.is_awaited |= not is_prefetch
         await asyncio.shield(self._starting)
         async with self._command_lock:
             self._modified = True

@@ -30,8 +30,8 @@ class BeamSlideController:
     them.
 
     The default `beam` diagram shows failure detection times, so one node is killed and another is
-    paused for it. The timer for the paused node keeps running until the last slide that has this
-    diagram.
+    paused for it. It has its own nodes, which are connected and lose their first node a few slides
+    earlier, so that the timer for the paused node starts as soon as the diagram appears.
 
     The final design has its own nodes. They keep running up to the last slide that uses them, so
     that a later slide can audit the answers that they acknowledged.
@@ -39,6 +39,7 @@ class BeamSlideController:
 
     def __init__(self, deck: Deck, *, use_real_nodes: bool, real_time: bool) -> None:
         self._earlier = BeamCluster(use_real_nodes=use_real_nodes, real_time=real_time)
+        self._timed = BeamCluster(use_real_nodes=use_real_nodes, real_time=real_time)
         self._final = BeamCluster(
             use_real_nodes=use_real_nodes,
             real_time=real_time,
@@ -50,7 +51,9 @@ class BeamSlideController:
         self.is_restarting = False
         """Whether the next slide is being restarted, so that its comparison must run again."""
         self._compared = False
-        self._task: asyncio.Task[None] | None = None
+        self._is_comparison_prepared = False
+        self._tasks: dict[BeamCluster, asyncio.Task[None]] = {}
+        """The latest task of each cluster, which runs after that cluster's previous task."""
         self.use_deck(deck, -1)
 
     def use_deck(self, deck: Deck, current: int) -> None:
@@ -67,11 +70,13 @@ class BeamSlideController:
         }
         """For the index of each slide that uses the final design, whether it needs new nodes."""
         self._comparing = [_shows_comparison(slide) for slide in deck.slides]
-        shows = zip(self._acting, self._comparing, deck.slides, strict=True)
+        self._timing = [c and not a for c, a in zip(self._comparing, self._acting, strict=True)]
+        """For each slide, whether it shows the comparison without injecting its own faults."""
         self._used = [
             place not in self._final_slides
-            and (a or w or any(s.kind == BEAM for s in diagrams_of(slide)))
-            for place, (a, w, slide) in enumerate(shows)
+            and not self._timing[place]
+            and (self._acting[place] or any(s.kind == BEAM for s in diagrams_of(slide)))
+            for place, slide in enumerate(deck.slides)
         ]
         main_indexes = (
             place for place, slide in enumerate(deck.slides) if is_in_main_sequence(slide)
@@ -83,29 +88,41 @@ class BeamSlideController:
         """Prepare the BEAM nodes for the slide at index `slide_index`."""
         is_restart, self.is_restarting, self._place = self.is_restarting, False, slide_index
         self._prepare_final_design(slide_index)
-        self.cluster = self._final if slide_index in self._final_slides else self._earlier
-        if self.cluster.final:
-            return
-        if self._comparing[slide_index] and not self._acting[slide_index]:
-            if not self._compared or is_restart:
-                self._compared = True
-                self._enqueue_task(self._run_kill_and_pause_demo)
-            if slide_index == self._last:
-                self._enqueue_task(self._skip_to_pause_detection)
+        upcoming = slice(slide_index, slide_index + 1 + AHEAD)
+        if slide_index in self._final_slides:
+            self.cluster = self._final
         elif self._acting[slide_index]:
-            self._compared = False
-            self._enqueue_task(self._earlier.reset_nodes)
-        elif any(self._used[slide_index : slide_index + 1 + AHEAD]):
-            self._earlier.start_in_background()
+            self.cluster, self._compared = self._earlier, False
+            self._enqueue_task(self._earlier, self._earlier.reset_nodes)
+        elif self._timing[slide_index]:
+            self.cluster = self._timed
+            if not self._compared or is_restart:
+                self._prepare_comparison()
+                self._compared, self._is_comparison_prepared = True, False
+                self._timed.is_awaited = True
+                self._enqueue_task(self._timed, self._pause_node)
+            if slide_index == self._last:
+                self._enqueue_task(self._timed, self._skip_to_pause_detection)
+        else:
+            self.cluster = self._timed if self._compared else self._earlier
+            if any(self._used[upcoming]):
+                self._earlier.start_in_background()
+        if not self._compared and any(self._timing[upcoming]):
+            self._prepare_comparison()
+
+    def _prepare_comparison(self) -> None:
+        if not self._is_comparison_prepared:
+            self._is_comparison_prepared = True
+            self._enqueue_task(self._timed, self._connect_and_kill_node)
 
     def _prepare_final_design(self, slide_index: int) -> None:
         """Start, reset or stop the nodes of the final design, depending on the slide."""
         slides = self._final_slides
         upcoming = range(slide_index, slide_index + 1 + AHEAD)
         if any(slides.get(index) for index in upcoming):
-            self._enqueue_task(self._final.reset_nodes)
+            self._enqueue_task(self._final, self._final.reset_nodes)
         elif slides and not min(slides) <= slide_index <= max(slides):
-            self._enqueue_task(self._final.stop)
+            self._enqueue_task(self._final, self._final.stop)
 
     @property
     def footer_note(self) -> str:
@@ -130,26 +147,32 @@ class BeamSlideController:
 
     async def wait_until_prepared(self) -> None:
         """Wait until the nodes are prepared for the current slide."""
-        if self._task is not None:
-            await asyncio.wait([self._task])
+        if task := self._tasks.get(self.cluster):
+            await asyncio.wait([task])
 
-    async def _run_kill_and_pause_demo(self) -> None:
-        await self._earlier.reset_nodes()
-        await self._earlier.perform(("link",))
-        await self._earlier.perform(("kill", "n3"))
-        await self._earlier.wait_for_failure_detection()
-        await self._earlier.perform(("pause", "n2"))
-        self._earlier.pass_time(SEEN_US)
+    async def _connect_and_kill_node(self) -> None:
+        await self._timed.reset_nodes()
+        await self._timed.perform(("link",), is_prefetch=not self._compared)
+        await self._timed.perform(("kill", "n3"))
+        await self._timed.wait_for_failure_detection()
+
+    async def _pause_node(self) -> None:
+        await self._timed.perform(("pause", "n2"))
+        self._timed.pass_time(SEEN_US)
 
     async def _skip_to_pause_detection(self) -> None:
         """Advance the virtual clock until the other nodes consider the paused node disconnected."""
-        self._earlier.pass_time(ENDS_US)
+        self._timed.pass_time(ENDS_US)
 
-    def _enqueue_task(self, work: Callable[[], Coroutine[None, None, None]]) -> None:
-        self._task = asyncio.create_task(self._run_after(self._task, work))
+    def _enqueue_task(
+        self, cluster: BeamCluster, work: Callable[[], Coroutine[None, None, None]]
+    ) -> None:
+        previous = self._tasks.get(cluster)
+        self._tasks[cluster] = asyncio.create_task(self._run_after(cluster, previous, work))
 
     async def _run_after(
         self,
+        cluster: BeamCluster,
         previous_task: asyncio.Task[None] | None,
         work: Callable[[], Coroutine[None, None, None]],
     ) -> None:
@@ -161,13 +184,13 @@ class BeamSlideController:
         try:
             await work()
         except (BeamError, OSError) as error:
-            self.cluster.error_message = str(error)
+            cluster.error_message = str(error)
 
     async def stop(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            await asyncio.gather(self._task, return_exceptions=True)
-        await asyncio.gather(self._earlier.stop(), self._final.stop())
+        for task in self._tasks.values():
+            task.cancel()
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
+        await asyncio.gather(self._earlier.stop(), self._timed.stop(), self._final.stop())
 
 
 def _shows_comparison(slide: Slide) -> bool:

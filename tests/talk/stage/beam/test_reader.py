@@ -12,6 +12,7 @@ from talk.check import check
 from talk.deck.parser import read_deck
 from talk.stage.beam.cluster import RECORDED, BeamCluster, BeamError, BeamRecording
 from talk.stage.beam.reader import BeamOutputParser
+from talk.stage.beam.slides import BeamSlideController
 from talk.stage.claims import SlideClaims, format_measurement
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
@@ -144,6 +145,29 @@ async def test_recorded_run_satisfies_the_claims(slide: str, claims: int) -> Non
     deck = read_deck(f"A slide\n===\n{slide}", "deck.md", measures=MEASURES)
     report = await check(deck, SimulatedBackend(1), lambda _slide: None)
     assert [j.state for j in report.claims] == ["held"] * claims, report.claims
+
+
+async def test_pause_timer_does_not_wait_for_the_nodes_of_the_previous_slide() -> None:
+    slides = ("```cue\nbeam defaults\nbeam break n2\n```", "```live\nbeam\n```")
+    slides += ("text", slides[1])
+    text = "\n<!-- end_slide -->\n".join(f"A slide\n===\n{body}" for body in slides)
+    deck = read_deck(text, "deck.md", measures=MEASURES)
+    beam = BeamSlideController(deck, use_real_nodes=False, real_time=False)
+    beam.enter_slide(0)
+    await beam.perform(("defaults",))
+    for _ in range(20):
+        await asyncio.sleep(0)
+    beam.enter_slide(1)
+    beam.cluster.take_new_facts()
+    kill = beam.cluster.result.kill
+    assert kill is not None
+    assert kill.known, "only the pause remains to be done"
+    assert beam.cluster.result.stop is None
+    await beam.wait_until_prepared()
+    beam.enter_slide(2)
+    beam.cluster.take_new_facts()
+    assert "still connected" in beam.footer_note
+    await beam.stop()
 
 
 async def test_recorded_run_is_used_and_labelled_without_elixir(
