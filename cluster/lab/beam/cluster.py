@@ -33,7 +33,12 @@ from cluster.values.members import UNKNOWN_ADDRESS, Address, NodeId
 START_TIMEOUT_S: Final = 120.0
 PORTS: Final = range(20_000, 32_768)
 """The values for `PORT`. They are below the ephemeral ports, so a stopped node's port stays free."""
-UNSUPPORTED: Final = ("lose", "wipe", "drain")
+UNSUPPORTED: Final = {
+    "lose": "distribution uses TCP. Use slow or cut.",
+    "wipe": "masterless doesn't know where the application stores data. Use kill.",
+    "drain": "only the application can move its state. Use leave, which sends SIGTERM.",
+}
+"""The faults that have no meaning on BEAM nodes, each with the reason and an alternative."""
 RUN_VARIABLE: Final = "MASTERLESS_DIRECTORY"
 _BOOT: Final = Path(__file__).with_name("boot.exs")
 _RUN: Final = ("-r", str(_BOOT), "-S", "mix", "run", "--no-compile", "--no-deps-check")
@@ -61,7 +66,7 @@ def is_elixir_installed() -> bool:
 
 
 def unsupported_fault_message(order: FaultOrder) -> str:
-    return f"`{order}` is not supported. Use kill, pause, isolate, cut, split or slow."
+    return f"`{order}` is not supported: {UNSUPPORTED[order]}"
 
 
 class BeamLab(Lab):

@@ -7,8 +7,11 @@ from pathlib import Path
 import pytest
 
 from cluster.lab.beam.options import BeamOptions
+from cluster.values.faults import Fault, supported_faults
 from masterless import main
 from tests.cli.mix.projects import write_project
+from tui.cli.commands.sim_recording import parse_fault, planned_faults
+from tui.cli.errors import CommandError
 from tui.cli.mix.plan import requested_steps, standard_series
 
 
@@ -34,6 +37,20 @@ def test_node_can_be_given_by_number_by_name_or_in_full() -> None:
         (9, "slow", "n1@web", "2000"),
     ]
     assert [step.settles for step in steps] == [False] * 4 + [True]
+
+
+@pytest.mark.parametrize("fault", [f for f in supported_faults("deck") if f.takes == "node"])
+def test_every_fault_of_a_node_is_accepted_or_explained(fault: Fault) -> None:
+    arguments = [["1", fault.kind, "n2"]]
+    assert parse_fault(planned_faults(arguments, 10**9)[0], ["n2"]) == (fault.kind, ["n2"])
+    if fault.kind in ("wipe", "drain"):
+        with pytest.raises(CommandError, match=f"`{fault.kind}` is not supported: .* Use "):
+            requested_steps(arguments, BeamOptions(Path()))
+    else:
+        assert requested_steps(arguments, BeamOptions(Path()))[0][:2] == (
+            fault.kind,
+            ("n2@127.0.0.1",),
+        )
 
 
 @pytest.mark.parametrize(

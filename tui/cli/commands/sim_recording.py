@@ -130,6 +130,7 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
     from cluster.values.faults import ORDERS
     from cluster.values.members import NodeId
     from tui.commands import (
+        SCRIPTED_FAULTS,
         InjectFault,
         InvalidCommandError,
         PressKey,
@@ -140,7 +141,7 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
 
     view = ClusterView(nodes={name: NodeView(name) for name in map(NodeId, names)})
     try:
-        match parse_command(requested.text, view):
+        match parse_command(requested.text, view, SCRIPTED_FAULTS):
             case InjectFault(order, nodes, amount):
                 amounts = [str(amount)] if order in ("lose", "slow") else []
                 return order, [*nodes, *amounts]
@@ -149,7 +150,7 @@ def parse_fault(requested: PlannedFault, names: Iterable[str]) -> tuple[FaultOrd
             case _:
                 reason = "this command does not inject a fault"
     except UnknownCommandError:
-        reason = "unknown fault. Examples are kill, start, pause, isolate, cut, split and heal."
+        reason = "unknown fault. Examples are kill, start, pause, resume, leave, split and heal."
     except InvalidCommandError as error:
         reason = str(error)
     raise CommandError(f"--inject {requested.at_us / 1e6:g} {requested.text}: {reason}", EXIT_USAGE)
