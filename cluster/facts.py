@@ -1115,6 +1115,8 @@ class ServiceObserved(Struct, frozen=True, array_like=True, tag="service.seen"):
     """Recent interval between polls, in microseconds."""
     tags: dict[NodeId, dict[str, str]] = {}
     """The tags of each member whose tags have changed."""
+    confirming: bool = False
+    """Whether the adapter is confirming a possible problem that isn't in `findings` yet."""
 
 
 class GroupsObserved(Struct, frozen=True, array_like=True, tag="service.groups"):

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from typing import Literal
+import re
+from typing import Any, Literal
 
 import pytest
 from msgspec.structs import replace
@@ -46,6 +47,7 @@ class Run:
         findings: tuple[Finding, ...] = (),
         processes: tuple[NamedProcess, ...] = (),
         others: MemberState = MemberState.DEAD,
+        **fields: object,
     ) -> None:
         """Poll for three seconds. The nodes that are on no side don't respond."""
         rows = {
@@ -63,11 +65,12 @@ class Run:
         for _ in range(12):
             self.now += EVERY_US
             poll = Poll(self.now, EVERY_US, rows, silent, INFO, findings)
-            poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES))
+            poll = replace(poll, named_processes=processes, evidence=Evidence(NAMES), **fields)
             poll = with_fault_advice(poll, set(), has_cuts=len(sides) > 1)
             self.timeline.observe(self._differ.diff(poll), poll, self.now)
 
     def lab(self, payload: Payload) -> None:
+        self.now += 1  # The fold drops a fact that repeats a sequence number.
         fact = Fact(LAB, 1, self.now - START, self.now, self.now, payload)
         self.timeline.observe([fact], Poll(0, 0, {}), self.now)
 
@@ -100,6 +103,34 @@ def test_converged_waits_for_a_disagreement_that_the_fault_left() -> None:
     assert not any(
         word in run.screen("recovery") for word in ("hint", "sibling", "room", "Catch up")
     )
+
+
+@pytest.mark.parametrize("unconfirmed", [{"measuring": True}, {"pending": (HORDE,)}])
+def test_converged_waits_for_a_problem_that_is_being_confirmed(unconfirmed: dict[str, Any]) -> None:
+    run = split_run()
+    run.lab(FaultHealed("partition", C, (A, B)))
+    run.poll(**unconfirmed)
+    assert "▸ Converged" in run.screen("home")
+    assert "recovered" not in run.screen("home")
+    for _ in range(2):
+        run.poll()
+        assert "✓ Converged" in run.screen("home")
+    run.poll(**unconfirmed)
+    assert "✓ Converged" in run.screen("home"), "a later problem isn't a part of the incident"
+
+
+@pytest.mark.parametrize("paused", [(C,), (B, C)])
+def test_paused_node_is_dead_only_in_the_opinion_of_its_peers(paused: tuple[NodeId, ...]) -> None:
+    run = Run()
+    for name in paused:
+        run.lab(FaultInjected("pause", name))
+        run.lab(ProcessObserved(name, "paused", 7, UNKNOWN_ADDRESS))
+    run.poll((NAMES[: -len(paused)],))
+    for size in ((120, 36), (80, 24)):
+        for name in ("home", "ring", "recovery", "node"):
+            rows = run.screen(name, size, C).splitlines()
+            assert "paused" in rows[1]
+            assert not re.search(r"(is|are) dead|Dead|DEAD|n3\S* +✕ dead", "\n".join(rows))
 
 
 def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:

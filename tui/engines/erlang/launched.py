@@ -22,6 +22,9 @@ from tui.engines.poll import Poll, PolledNode
 _HEAL: Final = "heal the network"
 _SYMPTOMS: Final = ("links-missing", "views-differ", "owners-disagree", "member-away")
 """Codes of the alarms that a cut link or a paused node explains."""
+_TRAITS: Final = SystemTraits(
+    checks_quorum=True, launched=True, stage_titles=(("dead", "Detected"),)
+)
 
 
 def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cuts: bool) -> Poll:
@@ -40,7 +43,7 @@ def with_fault_advice(poll: Poll, paused: set[NodeId], *, has_cuts: bool) -> Pol
 class LaunchedAdapter(ErlangAdapter):
     """Polls the nodes of a `BeamLab` that has started, and follows the nodes that join or leave."""
 
-    info = replace(ErlangAdapter.info, traits=SystemTraits(checks_quorum=True, launched=True))
+    info = replace(ErlangAdapter.info, traits=_TRAITS)
 
     def __init__(self, lab: BeamLab) -> None:
         self._lab = lab

@@ -26,7 +26,7 @@ ENTRIES: Final = (
       describe_incidents, screens=_RECOVERY, external_definition="The node has stopped responding, but no peer has noticed yet."),
     E(("Suspect", "others try", "a timeout"), "The node missed a probe. It has until a timeout to respond before it is declared dead.",
       describe_incidents, screens=_RECOVERY),
-    E(("Dead", "detected"), "One node has declared the node dead. The stage ends when every live node knows.",
+    E(("Dead", "Detected", "detected"), "One node has declared the node dead. The stage ends when every live node knows.",
       describe_incidents, screens=_RECOVERY),
     E(("Failover", "new master"), "The time from the failure of a master until another node has become master.",
       screens=_RECOVERY),

@@ -153,7 +153,9 @@ def _down_node_phrases(
         parts = ["has not responded to any poll"]
     else:
         parts = ["is running but isolated" if state.cut_off else "is not confirmed alive"]
-    if state.agreeing and state.word != "alive":
+    if state.word == "paused":  # The launcher reports this state, and the peers don't.
+        parts.insert(0, "is paused")
+    elif state.agreeing and state.word != "alive":
         verb = "was" if state.word == "removed" else "is"
         parts.append(
             f"{verb} {state.word} according to {state.agreeing} of {membership.subjects[node.name].observers} peers"

@@ -29,6 +29,7 @@ from tui.status.state.system import (
     engine_info,
     first_poll_at,
     has_suspect_state,
+    is_known_paused,
     never_responded,
 )
 from tui.status.text.external_systems import role
@@ -442,7 +443,9 @@ def _describe_dead_node(
         failure,
         code="node-dead",
         cause=cause,
-        short=f"{name} is dead" if peers else failure.short,
+        short=f"{name} is dead"
+        if peers and not is_known_paused(view.nodes.get(name))
+        else failure.short,
         summary=f"{failure.impact}; {cause}",
     )
     if incident.stage("covered").began:
@@ -562,13 +565,13 @@ def reopen_if_diverged(view: ClusterView, incident: Incident) -> Incident:
     """Return a finished incident as still converging if it has left a disagreement behind.
 
     The incident record follows only the membership of an external system. The adapter also compares
-    other state, such as the members of a Horde supervisor.
+    other state, such as the members of a Horde supervisor. A problem that the adapter is still
+    confirming counts too, because its alarm would follow the end of the incident.
     """
+    alarms = (each for each in view.troubles if each.alarm and each.code in _DISAGREEMENTS)
+    starts = (*(each.since or incident.began for each in alarms), view.observed.confirming_since)
     is_diverged = any(
-        finding.alarm
-        and finding.code in _DISAGREEMENTS
-        and incident.began <= (finding.since or incident.began) <= incident.ended + _AFTERMATH_US
-        for finding in view.troubles
+        incident.began <= since <= incident.ended + _AFTERMATH_US for since in starts if since
     )
     if not (is_diverged and incident.ended and incident.stage("one view").ended):
         return incident

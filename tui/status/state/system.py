@@ -69,6 +69,14 @@ def has_left(view: ClusterView, name: NodeId) -> bool:
     return node.process == "gone" and any(b and b.state is MemberState.LEFT for b in beliefs)
 
 
+def is_known_paused(node: NodeView | None) -> bool:
+    """Return whether masterless has paused a node of an external system.
+
+    Such a node is shown as paused even after its peers have lost their connections to it.
+    """
+    return node is not None and node.telling is not None and node.process == "paused"
+
+
 def has_suspect_state(view: ClusterView) -> bool:
     """Return whether the nodes mark a peer as suspect before they declare it dead."""
     engine = engine_info(view)
