@@ -7,6 +7,9 @@ A forked node is an ordinary child of the lab, with its own session, exit status
 The server forks twice and the intermediate process exits, so the kernel reparents the node to the
 lab, which is temporarily a subreaper. A running node therefore doesn't depend on the server. If the
 system lacks these features or the server has exited, nodes are started normally.
+
+The server is normally a new interpreter. The demo instead forks it from its own process, before it
+imports Textual or starts a thread, which saves the third of the imports that both processes need.
 """
 
 from __future__ import annotations
@@ -20,13 +23,16 @@ import asyncio
 import json
 import os
 import runpy
+import signal
 import socket
 import subprocess
 import sys
+import threading
+import traceback
 from collections.abc import Generator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import IO, Final
+from typing import IO, Final, NoReturn
 
 from cluster.runtime.process import prepare_fast_imports
 
@@ -47,21 +53,37 @@ def can_fork() -> bool:
 
 
 class ForkServer:
-    def __init__(self, environment: Mapping[str, str]) -> None:
-        """Start the server process, which imports the node's modules in the background."""
+    def __init__(self, environment: Mapping[str, str], *, inherit_modules: bool = False) -> None:
+        """Start the server process, which imports the node's modules in the background.
+
+        With `inherit_modules`, the server is a fork of this process, and is idle until `preload` is
+        called. The option is ignored if other threads are running, because they might hold locks.
+        """
+        self.closed = False
+        self._imported: asyncio.Task[bytes] | None = None
         self._socket, server_socket = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+        self._is_idle = inherit_modules and threading.active_count() == 1
+        self._process: subprocess.Popen[bytes] | _ServerFork
         with server_socket:
-            self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", __name__, " " * COMMAND_LINE_MAX],
-                stdin=server_socket.fileno(),
-                stdout=subprocess.DEVNULL,
-                stderr=subprocess.DEVNULL,
-                start_new_session=True,
-                env=environment,
-            )
+            if self._is_idle:
+                self._process = _ServerFork(server_socket, environment)
+            else:
+                self._process = subprocess.Popen(
+                    [sys.executable, "-P", "-m", __name__, " " * COMMAND_LINE_MAX],
+                    stdin=server_socket.fileno(),
+                    stdout=subprocess.DEVNULL,
+                    stderr=subprocess.DEVNULL,
+                    start_new_session=True,
+                    env=environment,
+                )
         self._socket.setblocking(False)
-        loop = asyncio.get_running_loop()
-        self._imported = loop.create_task(loop.sock_recv(self._socket, 1))
+
+    def preload(self) -> None:
+        """Make an idle server begin to import the node's modules."""
+        if self._is_idle:
+            self._is_idle = False
+            with suppress(OSError):  # `start` detects that the server has exited.
+                self._socket.send(b"!")
 
     @property
     def pid(self) -> int:
@@ -92,6 +114,10 @@ class ForkServer:
 
     async def _wait_until_ready(self) -> bool:
         """Wait until the server has finished its imports. Return False if it has exited."""
+        if self._imported is None:
+            self.preload()
+            loop = asyncio.get_running_loop()
+            self._imported = loop.create_task(loop.sock_recv(self._socket, 1))
         try:
             return bool(await asyncio.shield(self._imported)) and self._process.poll() is None
         except OSError:
@@ -113,11 +139,34 @@ class ForkServer:
 
     async def close(self) -> None:
         """Stop the server. Forked nodes keep running."""
-        self._imported.cancel()
-        await asyncio.wait((self._imported,))
+        self.closed = True
+        if self._imported is not None:
+            self._imported.cancel()
+            await asyncio.wait((self._imported,))
         self._socket.close()
         self._process.kill()
         self._process.wait()
+
+
+class _ServerFork:
+    """A server that is a fork of this process, with the required subset of `subprocess.Popen`."""
+
+    def __init__(self, lab: socket.socket, environment: Mapping[str, str]) -> None:
+        self.pid = os.fork() or _run_in_fork(lab, environment)
+        self._returncode: int | None = None
+
+    def poll(self) -> int | None:
+        return self.wait(os.WNOHANG)
+
+    def wait(self, options: int = 0) -> int | None:
+        if self._returncode is None:
+            pid, status = os.waitpid(self.pid, options)
+            self._returncode = os.waitstatus_to_exitcode(status) if pid else None
+        return self._returncode
+
+    def kill(self) -> None:
+        if self._returncode is None:
+            os.kill(self.pid, signal.SIGKILL)
 
 
 @contextmanager
@@ -240,20 +289,46 @@ def _serve_fork_requests(parent_socket: socket.socket) -> list[str]:
 
 
 def _set_process_title(command: list[str]) -> None:
-    """Set the command line that `ps` shows, by overwriting the server's padded arguments.
+    """Set the command line that `ps` shows, by overwriting the server's arguments.
 
-    A nonzero last byte makes the kernel read the area as one null-terminated string.
+    A nonzero last byte makes the kernel read the area as one null-terminated string. The arguments
+    of a forked server aren't padded, so its string continues into the original environment.
     """
     fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
-    start, end = int(fields[45]), int(fields[46])
-    capacity = end - start - 2
-    if capacity < COMMAND_LINE_MAX:
+    start, end, environment_start, environment_end = map(int, fields[45:49])
+    is_padded = end - start > COMMAND_LINE_MAX
+    capacity = (end if is_padded or environment_start != end else environment_end) - start - 2
+    if capacity <= 0:
         return  # The system doesn't report the arguments' address.
 
     import ctypes
 
     text = " ".join(command).encode(errors="surrogateescape")[:capacity]
-    ctypes.memmove(start, text.ljust(end - start - 1, b"\0") + b" ", end - start)
+    title = (text + b"\0").ljust(end - start - 1, b"\0") + b" "
+    ctypes.memmove(start, title, len(title))
+
+
+def _run_in_fork(lab: socket.socket, environment: Mapping[str, str]) -> NoReturn:
+    """Run the server in a fork of the lab, with the session, files and environment that a new
+    interpreter would get. Neither the server nor a node may return into the lab's code.
+    """
+    status = 1
+    try:
+        os.setsid()
+        null = os.open(os.devnull, os.O_WRONLY)
+        for number, file in enumerate((lab.fileno(), null, null)):
+            os.dup2(file, number)
+        os.closerange(3, max(int(file.name) for file in Path("/proc/self/fd").iterdir()) + 1)
+        if os.read(0, 1):
+            os.environ.clear()  # This also frees the original environment for the process title.
+            os.environ.update(environment)
+            main()
+    except SystemExit as stop:
+        status = stop.code if isinstance(stop.code, int) else 0
+    except Exception:
+        traceback.print_exc()
+    finally:
+        os._exit(status)
 
 
 def main() -> None:

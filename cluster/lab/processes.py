@@ -255,9 +255,9 @@ def node_environment() -> dict[str, str]:
     return {**environment, "PYTHONPATH": f"{root}{os.pathsep}{path}" if path else root}
 
 
-def new_fork_server() -> ForkServer | None:
+def new_fork_server(*, inherit_modules: bool = False) -> ForkServer | None:
     """Start a fork server, or return None if the system doesn't support one."""
-    return ForkServer(node_environment()) if can_fork() else None
+    return ForkServer(node_environment(), inherit_modules=inherit_modules) if can_fork() else None
 
 
 async def _read_last_lines(stream: asyncio.StreamReader) -> deque[str]:

@@ -85,7 +85,7 @@ async def wait_until_checks_pass(
     """
     progress = TransferProgress()
     advanced_at = sampled_at = monotonic_ns()
-    while not all(await asyncio.gather(*checks())):
+    while not await _all_pass(checks()):
         if monotonic_ns() - sampled_at >= timeout_ns // PROGRESS_SAMPLES:
             requests = (_snapshot(node.http_address) for node in nodes.running())
             snapshots = await asyncio.gather(*requests)
@@ -95,6 +95,14 @@ async def wait_until_checks_pass(
             elif sampled_at - advanced_at >= timeout_ns:
                 return False
         await asyncio.sleep(POLL_INTERVAL_S)
+    return True
+
+
+async def _all_pass(checks: Iterable[Awaitable[bool]]) -> bool:
+    """Run the checks until one fails, so that polling takes little CPU time from busy nodes."""
+    for check in checks:
+        if not await check:
+            return False
     return True
 
 

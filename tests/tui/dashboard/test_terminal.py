@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from cluster.lab.fork_server import can_fork
+
 VERDICT = 1
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -121,6 +123,17 @@ def runs(pid: int) -> bool:
     return True
 
 
+def assert_nodes_are_independent(children: list[str]) -> None:
+    """Check that each node has its own command line and session, and no file of the terminal."""
+    lines = {pid: Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0") for pid in children}
+    pattern = re.compile(r"-m cluster --stdin-guard --name (n\d) .* --json-errors$")
+    names = {pid: found[1] for pid, line in lines.items() if (found := pattern.search(line))}
+    assert sorted(names.values()) == ["n1", "n2", "n3", "n4", "n5"]
+    for pid in names:
+        assert os.getsid(int(pid)) == int(pid)
+        assert "/dev/pts/" not in subprocess.getoutput(f"ls -l /proc/{pid}/fd")
+
+
 @pytest.fixture
 def terminals(tmp_path: Path) -> Iterator[Callable[..., Terminal]]:
     opened: list[Terminal] = []
@@ -161,6 +174,8 @@ def test_kill_shortcut_stops_a_node_and_the_verdict_reports_it(
     terminal.see("q quit", line=23)
     nodes = terminal.processes()
     assert len(nodes) >= 5
+    if can_fork():
+        assert_nodes_are_independent(nodes)
     asked = time.monotonic()
     terminal.press("q")
     while not terminal.ended():

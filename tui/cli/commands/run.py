@@ -120,6 +120,7 @@ def demo(args: argparse.Namespace) -> int:
     """
     from cluster.lab.lab_facts import LabError
     from cluster.lab.options import DemoOptions
+    from cluster.lab.processes import new_fork_server
 
     seed = args.seed if args.seed is not None else fresh_seed()
     options = DemoOptions(
@@ -142,6 +143,8 @@ def demo(args: argparse.Namespace) -> int:
         # Postpone garbage collection during the imports. The dashboard sets its own threshold
         # later.
         gc.set_threshold(200_000)
+        # Fork before Textual is imported, so that the nodes don't inherit it.
+        server = new_fork_server(inherit_modules=True) if can_draw() else None
         appearance = appearance_from_args(args)
         from tui.app import run_demo as run_dashboard
         from tui.dashboard.options import LessonList
@@ -158,6 +161,7 @@ def demo(args: argparse.Namespace) -> int:
                     on_view=log.observe if log else None,
                     tutorial=tutorial is not None,
                     lesson_list=lesson_list,
+                    server=server,
                 )
 
         return tutorial(appearance, run_once) if tutorial else run_once()
