@@ -131,6 +131,10 @@ def test_paused_node_is_dead_only_in_the_opinion_of_its_peers(paused: tuple[Node
             rows = run.screen(name, size, C).splitlines()
             assert "paused" in rows[1]
             assert not re.search(r"(is|are) dead|Dead|DEAD|n3\S* +✕ dead", "\n".join(rows))
+    for name in paused:
+        run.lab(ProcessObserved(name, "running", 7, UNKNOWN_ADDRESS))
+    run.poll((NAMES[: -len(paused)],))
+    assert not re.search(r"(is|are) dead", " ".join((run.screen("home"), *run.texts("alarm"))))
 
 
 def test_split_leads_the_verdict_and_is_ended_by_a_heal() -> None:

@@ -29,8 +29,8 @@ from tui.status.state.system import (
     engine_info,
     first_poll_at,
     has_suspect_state,
-    is_known_paused,
     never_responded,
+    word_for_dead,
 )
 from tui.status.text.external_systems import role
 from tui.status.text.incident_summary import (
@@ -443,9 +443,7 @@ def _describe_dead_node(
         failure,
         code="node-dead",
         cause=cause,
-        short=f"{name} is dead"
-        if peers and not is_known_paused(view.nodes.get(name))
-        else failure.short,
+        short=f"{name} is {word_for_dead(view.nodes.get(name))}" if peers else failure.short,
         summary=f"{failure.impact}; {cause}",
     )
     if incident.stage("covered").began:

@@ -45,7 +45,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import is_adapter_detached
-from tui.status.state.system import engine_info, is_known_paused, nodes_not_replicating
+from tui.status.state.system import engine_info, nodes_not_replicating, word_for_dead
 from tui.status.text.event_log import fault_text, member_status_text
 from tui.status.text.external_systems import recent_starts_text
 from tui.status.text.incident_summary import incident_state_label
@@ -623,8 +623,8 @@ def _describe_several_incidents(
     by_state: dict[str, list[NodeId]] = {}
     for incident in incidents:
         state = "down again" if incident.subject in down_again else incident_state_label(incident)
-        if is_known_paused(context.view.nodes.get(incident.subject)):
-            state = "paused"
+        if state == "dead":
+            state = word_for_dead(context.view.nodes.get(incident.subject))
         by_state.setdefault(state, []).append(incident.subject)
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()

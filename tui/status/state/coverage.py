@@ -19,7 +19,7 @@ from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.glyphs import SETS, GlyphSet
 from tui.status.state.agreement import Agreement, OpinionsAboutNode, agreement, is_live
-from tui.status.state.system import engine_info, is_known_paused
+from tui.status.state.system import engine_info, word_for_dead
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView
 
@@ -359,8 +359,8 @@ def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
     nodes' member lists.
     """
     state = _observed_state(node, membership, now)
-    if is_known_paused(node):
-        return replace(state, word="paused")
+    if state.word == "dead" and node.name not in membership.observers:
+        state = replace(state, word=word_for_dead(node))
     alone = (node.name,) in membership.network_groups and node.name not in membership.isolated
     return replace(state, cut_off=True) if alone else state
 

@@ -6,7 +6,7 @@ Shared code calls these functions to learn how a system behaves, and never infer
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, Literal
 
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SystemTraits
@@ -69,12 +69,16 @@ def has_left(view: ClusterView, name: NodeId) -> bool:
     return node.process == "gone" and any(b and b.state is MemberState.LEFT for b in beliefs)
 
 
-def is_known_paused(node: NodeView | None) -> bool:
-    """Return whether masterless has paused a node of an external system.
+def word_for_dead(node: NodeView | None) -> Literal["dead", "paused", "silent"]:
+    """Return the state of a node that its peers consider dead.
 
-    Such a node is shown as paused even after its peers have lost their connections to it.
+    A launched node isn't called dead while masterless knows that its process exists.
     """
-    return node is not None and node.telling is not None and node.process == "paused"
+    if node is None or not traits_of({node.name: node}).launched:
+        return "dead"
+    return (
+        "paused" if node.process == "paused" else "silent" if node.process == "running" else "dead"
+    )
 
 
 def has_suspect_state(view: ClusterView) -> bool:
