@@ -111,6 +111,7 @@ def test_converged_waits_for_a_problem_that_is_being_confirmed(unconfirmed: dict
     run.lab(FaultHealed("partition", C, (A, B)))
     run.poll(**unconfirmed)
     assert "▸ Converged" in run.screen("home")
+    assert "RECOVERING" in run.screen("home")
     assert "recovered" not in run.screen("home")
     for _ in range(2):
         run.poll()

@@ -6,6 +6,7 @@ from typing import Final, Literal
 
 from cluster.values.findings import Finding
 from tui.status.health.findings import assess_health
+from tui.status.health.incidents import reopen_if_diverged
 from tui.status.state.system import traits_of
 from tui.view.model import ClusterView
 
@@ -47,7 +48,11 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
         return "STARTING"
     if assessment.tone == "good":
         stages = (stage for each in view.observed.recoveries for stage in each.stages)
-        return "RECOVERING" if any(stage.state == "running" for stage in stages) else "HEALTHY"
+        is_reopened = any(
+            reopen_if_diverged(view, last) is not last for last in view.incidents[-1:]
+        )
+        is_recovering = is_reopened or any(stage.state == "running" for stage in stages)
+        return "RECOVERING" if is_recovering else "HEALTHY"
     reported = [finding for finding in view.troubles if finding.alarm]
     codes = {finding.code for finding in reported}
     traits = traits_of(view.nodes)
