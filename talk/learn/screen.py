@@ -207,7 +207,7 @@ def paint_lesson_footer(frame: Frame, scene: Scene, keys: Sequence[FooterKey]) -
     x = 1
     for key, label, action in keys:
         cap = format_key_label(key, scene)
-        if x + len(cap) + len(label) + 1 >= frame.width:
+        if action in scene.unsupported or x + len(cap) + len(label) + 1 >= frame.width:
             continue
         if action is not None:
             frame.hit(x, y, len(cap) + len(label) + 1, 1, Button(action))

@@ -34,6 +34,7 @@ from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource
 from tui.dashboard.heap import configure_gc
 from tui.draw.themes import AppearanceOptions
+from tui.names import TABS_BY_NAME
 from tui.scene import Scene
 from tui.sources.simulated import SESSION, SimSource
 
@@ -106,7 +107,7 @@ class PageCluster(PageApp):
         start = max(Link().shown_from, actions[0][0] - LEAD_IN_US if actions else 0)
         shown_from = source.now if source.state().paused else start
         screen = self.state.selection.screen
-        tab = screen if screen != "home" else ""
+        tab = next((name for name in TABS_BY_NAME if TABS_BY_NAME[name] == screen != "home"), "")
         try:
             fragment = format_link(Link(source.setup, actions, shown_from, self._fingerprint, tab))
         except LinkError as error:
@@ -144,7 +145,7 @@ class Site:
 
     def _read_link(self) -> Link:
         try:
-            link = parse_link(self._visit.fragment or "#")
+            link = parse_link(self._visit.fragment or "#", TABS_BY_NAME)
         except LinkError as error:
             self._page.send("warning", text=f"The link is invalid: {error}. This is a new run.")
             return Link()

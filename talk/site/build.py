@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import pickle
-import tempfile
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from hashlib import sha256
@@ -21,17 +20,26 @@ from cluster.config import SECOND
 from cluster.sim.interactive.commands import Play
 from cluster.sim.interactive.links import Link, simulator_fingerprint
 from cluster.sim.interactive.session import WatchSession
+from cluster.sim.simulator import START
 from talk.deck.model import DeckError
 from talk.learn.cli import SEED, check_lessons, record_lessons_page
 from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, Film
-from talk.site.manual import build_manual
+from talk.site.manual import build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
 from talk.site.runtime import pack_runtime
-from talk.site.vendor import Files, fetch, licence_notices, read_pins, require_program
+from talk.site.vendor import (
+    Files,
+    fetch,
+    licence_notices,
+    read_pins,
+    require_program,
+    scratch_directory,
+)
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
 from tui.draw.svg import frame_to_svg
 from tui.fold.fold import fold
+from tui.recording.rec_format import TimelineStatus
 from tui.scene import Scene
 from tui.screens.registry import paint_screen
 from tui.view.model import ClusterView
@@ -75,13 +83,13 @@ def build_site(lessons: Sequence[Lesson], report: Callable[[str], None]) -> File
         finally:
             stop.set()
     recorded = asyncio.run(record_lessons_page(lessons, real_processes=False))
-    return files | {"lessons.html": recorded.encode(), NO_JEKYLL: b""}
+    return files | {"lessons.html": with_site_links(recorded, "").encode(), NO_JEKYLL: b""}
 
 
 def manual_files(stop: Event) -> Files:
-    with tempfile.TemporaryDirectory(prefix="site-") as directory:
-        build_manual(Path(directory), stop)
-        paths = (path for path in sorted(Path(directory).rglob("*")) if path.is_file())
+    with scratch_directory() as directory:
+        build_manual(directory, stop)
+        paths = (path for path in sorted(directory.rglob("*")) if path.is_file())
         return {f"manual/{p.relative_to(directory).as_posix()}": p.read_bytes() for p in paths}
 
 
@@ -147,7 +155,8 @@ def _pictures() -> Files:
     session = WatchSession(link.setup)
     while session.simulation.world.now < link.shown_from:
         view = fold(view, session.handle_command(Play(link.shown_from, 3_600 * SECOND)).facts)
-    scene = Scene(view, link.shown_from, source="sim", exported=True, simulated_nodes=True)
+    line = TimelineStatus(START, link.shown_from, live=True, following=True)
+    scene = Scene(view, line.end, source="sim", line=line, exported=True, simulated_nodes=True)
     return {
         name: frame_to_svg(paint_screen("home", scene, *size)).encode()
         for name, size in PICTURES.items()

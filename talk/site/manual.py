@@ -10,11 +10,7 @@ from __future__ import annotations
 import posixpath
 import re
 import shutil
-import subprocess
 import sys
-import tempfile
-from concurrent.futures import CancelledError
-from contextlib import suppress
 from html import escape
 from importlib.metadata import distribution
 from importlib.util import find_spec
@@ -25,6 +21,7 @@ from typing import Any, Final
 import yaml
 from markdown_it import MarkdownIt
 
+from talk.site.vendor import run_tool, scratch_directory
 from tui.cli.errors import EXIT_FAILURE, CommandError
 from tui.cli.manual_pages import ROOT, manual_directory
 
@@ -34,7 +31,6 @@ IMPORTED_PAGES: Final = {"../talk/elixir/MEASURED.md": "reference/elixir-experim
 SCENARIO: Final = re.compile(r"^\./demo\.sh sim '(#[^']+)'\n```$", re.MULTILINE)
 """The last line of a code block that opens a shared run. The group is the fragment of its link."""
 _LINK: Final = re.compile(r"\[([^\]]*)\]\((\.\./[^)#]*)(#[^)]*)?\)")
-_ERROR_LINES_MAX: Final = 40
 _CONFIG: Final = """
 site_name: masterless manual
 use_directory_urls: false
@@ -55,8 +51,21 @@ def build_manual(out: Path, stop: Event | None = None) -> None:
     Raise `CancelledError` if another thread sets `stop`.
     """
     build_pages(out, stop)
-    export = ("talk", "--recorded", "--export", str((out / HANDOUT).resolve()))
-    _run_python("export the talk's hand-out", str(ROOT / "masterless.py"), *export, stop=stop)
+    talk = (sys.executable, str(ROOT / "masterless.py"), "talk", "--recorded", "--export", HANDOUT)
+    with scratch_directory() as directory:
+        run_tool("export the talk's hand-out", *talk, directory=directory, stop=stop)
+        page = (directory / HANDOUT).read_text("utf-8")
+    (out / HANDOUT).write_text(with_site_links(page, "../"), "utf-8")
+
+
+def with_site_links(page: str, top: str) -> str:
+    """Add links to the rest of the site to an exported page. `top` is the path to the site's root."""
+    links = (
+        f'<a href="{top}index.html">Live cluster</a> · <a href="{top}manual/index.html">Manual</a>'
+    )
+    return page.replace(
+        "<body>", f'<body>\n<p style="margin: .5rem; text-align: right">{links}</p>', 1
+    )
 
 
 def build_pages(out: Path, stop: Event | None = None) -> None:
@@ -67,14 +76,13 @@ def build_pages(out: Path, stop: Event | None = None) -> None:
             "`site` extra, as in `uv tool install '.[site]'`.",
             EXIT_FAILURE,
         )
-    with tempfile.TemporaryDirectory(prefix="manual-") as temporary:
-        project = Path(temporary)
+    with scratch_directory() as project:
         _copy_pages(project / "docs")
         index = (project / "docs" / "README.md").read_text("utf-8")
         config = project / "mkdocs.yml"
         config.write_text(_CONFIG + yaml.safe_dump({"nav": _navigation(index)}), "utf-8")
-        build = ("-Pm", "zensical", "build", "--strict", "-f", str(config))
-        _run_python("build the manual", *build, stop=stop)
+        build = (sys.executable, "-Pm", "zensical", "build", "--strict", "-f", str(config))
+        run_tool("build the manual", *build, directory=project, stop=stop)
         shutil.copytree(project / "site", out, dirs_exist_ok=True)
     # These files need the site's address, which is unknown.
     for name in ("404.html", "sitemap.xml"):
@@ -162,22 +170,3 @@ def _licence_notices() -> str:
         if path.name.startswith("LICENSE") and path.parent.name not in ("fontawesome", "simple")
     ]
     return "\n".join(f"==> {path} <==\n\n{path.read_text('utf-8')}" for path in paths)
-
-
-def _run_python(purpose: str, *arguments: str, stop: Event | None) -> None:
-    command, pipe, texts = (sys.executable, *arguments), subprocess.PIPE, None
-    with subprocess.Popen(
-        command, stdin=subprocess.DEVNULL, stdout=pipe, stderr=pipe, text=True
-    ) as process:
-        while texts is None:
-            if stop is not None and stop.is_set():
-                process.kill()
-                raise CancelledError
-            with suppress(subprocess.TimeoutExpired):
-                texts = process.communicate(timeout=0.1)
-    if process.returncode != 0:
-        output = "".join(texts).partition("Traceback (most")
-        lines = re.sub(r"\x1b\[[\d;]*m", "", output[0] + output[2][-300:]).splitlines()
-        raise CommandError(
-            "\n".join((f"cannot {purpose}:", *lines[-_ERROR_LINES_MAX:])), EXIT_FAILURE
-        )

@@ -63,18 +63,19 @@ def write_site(directory: Path, files: Files) -> None:
     check_free(directory, files)
     own, entries = _own_files(directory), [_entry(*file) for file in files.items()]
     # Until the end, the record has both versions, so an interrupted build can be repeated.
-    _write_atomically(directory / RECORD, "".join((*own.values(), *entries)).encode())
+    _write_atomically(directory, RECORD, "".join((*own.values(), *entries)).encode())
     for name, data in files.items():
-        _write_atomically(directory / name, data)
+        _write_atomically(directory, name, data)
     for name in own.keys() - files.keys():
         (directory / name).unlink()
         with suppress(OSError):
             (directory / name).parent.rmdir()  # This succeeds only for an empty directory.
-    _write_atomically(directory / RECORD, "".join(entries).encode())
+    _write_atomically(directory, RECORD, "".join(entries).encode())
 
 
-def _write_atomically(path: Path, data: bytes) -> None:
+def _write_atomically(directory: Path, name: str, data: bytes) -> None:
+    """Write through one temporary path, so that the next build reuses what a killed build left."""
+    path, partial = directory / name, directory / f"{RECORD}.part"
     path.parent.mkdir(parents=True, exist_ok=True)
-    partial = path.with_name(f"{RECORD}.part")
     partial.write_bytes(data)
     partial.replace(path)

@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from talk.site.bridge import Page, PageDriver
 from tui.dashboard.app import MasterlessApp
@@ -50,6 +51,9 @@ class PageApp(MasterlessApp):
         self.page, self._status = page, PageStatus()
         driver: Any = partial(PageDriver, page)
         self.driver_class = driver
+
+    def scene(self, now: int) -> Scene:
+        return replace(super().scene(now), unsupported=frozenset(NEEDS_A_TERMINAL))
 
     def do(self, action: Action) -> None:
         if action in NEEDS_A_TERMINAL:

@@ -7,6 +7,7 @@ the page's start-up. The files stay in `/cache` for the next build.
 from __future__ import annotations
 
 import json
+import lzma  # noqa: F401  The worker imports it before it unpacks the app.
 import marshal
 import os
 import sys
@@ -63,7 +64,10 @@ class _CachingLoader(SourceFileLoader):
 
 
 def main() -> None:
-    """Write `/app/compiled.json`, which maps each source file to its bytecode file in `/cache`."""
+    """Write `/app/compiled.json`, which maps each source file to its bytecode file in `/cache`, and
+    lists the packages that were loaded at the start.
+    """
+    early = [name.partition(".")[0] for name in sys.modules]
     loaders = (ExtensionFileLoader, EXTENSION_SUFFIXES), (_CachingLoader, [".py"])
     sys.path_hooks.insert(0, FileFinder.path_hook(*loaders))
     sys.path_importer_cache.clear()
@@ -74,7 +78,7 @@ def main() -> None:
         for spec in specs
         if spec is not None and str(spec.origin).endswith(".py")
     }
-    Path("/app/compiled.json").write_text(json.dumps(compiled))
+    Path("/app/compiled.json").write_text(json.dumps([compiled, early]))
 
 
 def _import_everything() -> None:

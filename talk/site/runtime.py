@@ -1,7 +1,8 @@
 """Packs Pyodide, the project and its dependencies into the three files that the page's worker loads.
 
 The worker unpacks the files, so their size and their media type don't depend on the web server.
-Pyodide's two files use gzip, which the browser can unpack. The app uses the stronger xz format.
+Pyodide's two files use gzip, which the browser can unpack. The app uses the stronger xz format,
+so it also has the part of the standard library that Python doesn't need to start.
 """
 
 from __future__ import annotations
@@ -10,13 +11,12 @@ import gzip
 import json
 import lzma
 import re
-import tempfile
 from io import BytesIO
 from pathlib import Path
 from typing import Final
 from zipfile import ZipFile, ZipInfo
 
-from talk.site.vendor import Files, cache_directory, run_tool
+from talk.site.vendor import Files, cache_directory, run_tool, scratch_directory
 
 ROOT: Final = Path(__file__).resolve().parents[2]
 STANDARD_LIBRARY: Final = "/lib/python314.zip"
@@ -29,6 +29,7 @@ UNUSED: Final = re.compile(
     )/
     | (_pydatetime|_pyio|argparse|bdb|configparser|doctest|ftplib|imaplib|mailbox|optparse|pdb
     |pickletools|plistlib|poplib|pydoc|smtplib|tarfile)\.py
+    | (_collections_abc|codecs|importlib/_bootstrap\w*|ntpath|os|posixpath|site|zipimport)\.py  # frozen
     | .*(-linux-gnu\.so|\.pyi|\.scm|/RECORD|\.json)$""",
     re.VERBOSE,
 )
@@ -59,13 +60,16 @@ def pack_runtime(node: str, pyodide: Files, extra: Files) -> Files:
         for path in sorted((ROOT / package).rglob("*"))
         if path.suffix in (".py", ".tsv") and "talk/elixir/" not in path.as_posix()
     }
-    bytecode = _precompile(node, pyodide, app)
+    bytecode, early = _precompile(node, pyodide, app)
     with ZipFile(BytesIO(pyodide["python_stdlib.zip"])) as source:
         library = {name: source.read(name) for name in source.namelist() if name[-1] != "/"}
+    app = _select(app, "/app", bytecode)
     with ZipFile(stored := BytesIO(), "w") as archive:
         for name, data in _select(library, STANDARD_LIBRARY, bytecode).items():
-            archive.writestr(ZipInfo(name), data)
-    app = _select(app, "/app", bytecode)
+            if re.split("[/.]", name)[0] in early:
+                archive.writestr(ZipInfo(name), data)
+            else:
+                app[name] = data
     index = json.dumps({name: len(data) for name, data in app.items()}).encode()
     files = {
         "pyodide.asm.wasm": pyodide["pyodide.asm.wasm"],
@@ -76,20 +80,22 @@ def pack_runtime(node: str, pyodide: Files, extra: Files) -> Files:
     return packed | {"app": lzma.compress(b"".join((index, b"\n", *app.values())), filters=filters)}
 
 
-def _precompile(node: str, pyodide: Files, app: Files) -> Files:
-    """Return the bytecode of the modules that the page imports, by the path of their source."""
+def _precompile(node: str, pyodide: Files, app: Files) -> tuple[Files, list[str]]:
+    """Return the bytecode of the modules that the page imports, by the path of their source, and the
+    names of the packages that Python needs before it can unpack the app.
+    """
     cache = cache_directory() / "bytecode"
     cache.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="site-") as directory:
+    with scratch_directory() as directory:
         for folder, files in (("pyodide", pyodide), ("app", app)):
             for name, data in files.items():
-                path = Path(directory, folder, name)
+                path = directory / folder / name
                 path.parent.mkdir(parents=True, exist_ok=True)
                 path.write_bytes(data)
-        command = (node, "--input-type=module", "--eval", _PRECOMPILE, directory, str(cache))
+        command = (node, "--input-type=module", "--eval", _PRECOMPILE, str(directory), str(cache))
         run_tool("compile the Python modules with Node.js", *command, directory=directory)
-        compiled = json.loads(Path(directory, "app", "compiled.json").read_text("utf-8"))
-    return {source: (cache / target).read_bytes() for source, target in compiled.items()}
+        compiled, early = json.loads((directory / "app/compiled.json").read_text("utf-8"))
+    return {source: (cache / target).read_bytes() for source, target in compiled.items()}, early
 
 
 def _select(files: Files, directory: str, bytecode: Files) -> Files:

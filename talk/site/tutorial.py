@@ -21,7 +21,6 @@ from talk.site.bridge import PROGRESS_FILE, Page
 from talk.site.page_app import PageApp, PageStatus
 from tui.draw.themes import AppearanceOptions
 from tui.keys import BOUND
-from tui.names import Action
 from tui.scene import Scene
 
 
@@ -32,12 +31,6 @@ def load_lessons() -> tuple[Sequence[Lesson], Film]:
 
 
 class PageTutorial(PageApp, TutorialApp):
-    def do(self, action: Action) -> None:
-        if action == "quit":
-            self.leave()
-        else:
-            super().do(action)
-
     def press_button(self, name: str) -> None:
         if name == "lessons":
             self.in_menu = True

@@ -2,21 +2,26 @@
 
 from __future__ import annotations
 
+import os
 import re
 import shutil
-import subprocess
 import sys
 import tarfile
-import tempfile
-from collections.abc import Callable
+from collections.abc import Callable, Generator
+from concurrent.futures import CancelledError
+from contextlib import closing, contextmanager, suppress
 from hashlib import sha256
 from importlib.util import find_spec
 from pathlib import Path
+from subprocess import DEVNULL, PIPE, STDOUT, Popen, TimeoutExpired
+from tempfile import gettempdir
+from threading import Event
 from typing import Final, NamedTuple
 from zipfile import ZipFile
 
 from platformdirs import user_cache_path
 
+from cluster.lab.processes import CleanupProcess
 from tui.cli.errors import EXIT_FAILURE, CommandError
 
 Files = dict[str, bytes]
@@ -30,6 +35,7 @@ reproduced below for typing-extensions. This site includes only part of Python's
 and some of it as bytecode.
 """
 """The npm package of Pyodide has no licence file."""
+_ERROR_LINES_MAX: Final = 40
 
 
 class Pin(NamedTuple):
@@ -56,27 +62,51 @@ def require_program(name: str, advice: str) -> str:
     return path
 
 
-def run_tool(purpose: str, *command: str, directory: str) -> None:
-    """Run a program. If it fails, raise `CommandError` with the end of its output."""
-    result = subprocess.run(
-        command, cwd=directory, stdin=subprocess.DEVNULL, capture_output=True, check=False
-    )
-    if result.returncode != 0:
-        lines = (result.stdout + result.stderr).decode(errors="replace").splitlines()
-        message = "\n".join((f"cannot {purpose}:", *(line[:200] for line in lines[-20:])))
+@contextmanager
+def scratch_directory(parent: Path | None = None) -> Generator[Path]:
+    """Create a temporary directory for `run_tool`. At the end, even after `kill -9`, the tools that
+    still run in the directory are killed, and the directory is removed.
+    """
+    path = (parent or Path(gettempdir())).absolute() / f"site-{os.urandom(6).hex()}"
+    with closing(CleanupProcess()) as cleanup:
+        cleanup.register_directory(path)
+        cleanup.register_variable(f"TMPDIR={path}")
+        path.mkdir(0o700, parents=True)
+        yield path
+
+
+def run_tool(purpose: str, *command: str, directory: Path, stop: Event | None = None) -> None:
+    """Run a program in a `scratch_directory`. If it fails, raise `CommandError` with the end of its
+    output. Raise `CancelledError` if another thread sets `stop`.
+    """
+    environment, output = os.environ | {"TMPDIR": str(directory)}, None
+    with Popen(
+        command, cwd=directory, env=environment, stdin=DEVNULL, stdout=PIPE, stderr=STDOUT
+    ) as process:
+        try:
+            while output is None:
+                if stop is not None and stop.is_set():
+                    raise CancelledError
+                with suppress(TimeoutExpired):
+                    output = process.communicate(timeout=0.1)[0].decode(errors="replace")
+        finally:
+            process.kill()
+    if process.returncode != 0:
+        report, _, traceback = re.sub(r"\x1b\[[\d;]*m", "", output).partition("Traceback (most")
+        lines = (report + traceback[-600:]).splitlines()[-_ERROR_LINES_MAX:]
+        message = "\n".join((f"cannot {purpose}:", *(line[:200] for line in lines)))
         raise CommandError(message, EXIT_FAILURE)
 
 
 def fetch(pin: Pin, report: Callable[[str], None]) -> Files:
     """Return the files of a package. It is downloaded unless the cache has an undamaged copy."""
     path = cache_directory() / pin.digest
-    if not (path.is_file() and _is_verified(path, pin)):
+    if not _is_verified(path, pin):
         command = _download_command(pin)
         report(f"Fetching {pin.name} {pin.version} with {pin.tool}")
-        path.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=path.parent) as directory:
+        with scratch_directory(path.parent) as directory:
             run_tool(f"fetch {pin.name} with {pin.tool}", *command, directory=directory)
-            found = [file for file in Path(directory).iterdir() if _is_verified(file, pin)]
+            found = [file for file in directory.iterdir() if _is_verified(file, pin)]
             if not found:
                 message = f"the download of {pin.name} {pin.version} does not have its pinned SHA-256 hash. Check which registry {pin.tool} uses."
                 raise CommandError(message, EXIT_FAILURE)
@@ -93,7 +123,7 @@ def fetch(pin: Pin, report: Callable[[str], None]) -> Files:
 
 
 def _is_verified(path: Path, pin: Pin) -> bool:
-    return sha256(path.read_bytes()).hexdigest() == pin.digest
+    return path.is_file() and sha256(path.read_bytes()).hexdigest() == pin.digest
 
 
 def _download_command(pin: Pin) -> list[str]:

@@ -16,7 +16,7 @@ from cluster.values.members import NodeId
 from tests.client.support import ENVIRONMENT
 from tests.real.stage import stage
 
-PAGE = Path(__file__).parents[2] / "docs/applications/client.md"
+PAGE = Path(__file__).parents[2] / "docs/applications/topics.md"
 
 
 def program() -> str:

@@ -14,7 +14,7 @@ from cluster.sim.interactive.links import parse_link
 from cluster.sim.interactive.session import WatchSession
 from cluster.values.members import ALIVE, DEAD, SUSPECT
 from talk.site.manual import SCENARIO
-from tui.names import SCREEN_TITLES
+from tui.names import TABS_BY_NAME
 
 pytestmark = pytest.mark.slow
 
@@ -26,8 +26,7 @@ def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
     first action. Return the node and the payload of each fact of this kind since the first action.
     """
     (text,) = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
-    link, session = parse_link(text), WatchSession()
-    assert link.tab in ("", *SCREEN_TITLES)
+    link, session = parse_link(text, TABS_BY_NAME), WatchSession()
     first, last = link.actions[0][0], link.actions[-1][0]
     play = Play(first + until_s * SECOND if until_s else last + 5 * SECOND, SECOND)
     session.handle_command(Replay(link.setup, link.actions, link.shown_from))

@@ -123,7 +123,7 @@ TERMS: Final = (
     Term("idempotent", ("idempotence", "idempotency"),
          "An operation is idempotent if repeating it has no further effect. Only then is it safe to retry "
          "after a timeout.",
-         "", ("acknowledgement",), None, "applications"),
+         "", ("acknowledgement",), None, "values"),
     Term("incarnation", ("incarnation number", "refutation", "refute"),
          "A counter that a node increments to refute a suspicion. Gossip with a higher incarnation wins.",
          "", ("suspect", "SWIM"), "matrix", "concepts/membership"),

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections.abc import Collection
 from hashlib import sha256
 from pathlib import Path
 from typing import Final
@@ -47,7 +48,6 @@ RANGES: Final = {
 }
 """The allowed values of each number in a setup."""
 MAY_DIFFER: Final = "This link comes from another version of the simulator, so the run may differ."
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f\ud800-\udfff]")
 _NOT_SIMULATED: Final = ("compat", "compiled", "experiments", "lab", "runtime")
 """The packages of `cluster` that can't affect a simulation."""
 
@@ -98,20 +98,30 @@ def format_link(link: Link) -> str:
     return text
 
 
-def parse_link(text: str) -> Link:
-    """Parse a URL, or only its fragment with the `#`. Raise `LinkError` if it is invalid."""
+def parse_link(text: str, tabs: Collection[str] | None = None) -> Link:
+    """Parse a URL, or only its fragment with the `#`. Raise `LinkError` if it is invalid.
+
+    `tabs` has the names of the dashboard's tabs. If it is None, any name is accepted.
+    """
     if len(text) > CHARACTERS_MAX:
         raise LinkError(f"a link can have at most {CHARACTERS_MAX:,} characters")
     if "#" not in text:
         raise LinkError("a link describes its run after a #, as in '#seed=7&do=8+kill+n3'")
     parts = parse_qsl(text.partition("#")[2], keep_blank_values=True)
-    if any(_CONTROL.search(name + value) for name, value in parts):
-        raise LinkError("a link cannot contain control characters")
+    # The dashboard's prompt has the same rule, because it could not show such a key.
+    if not all((name + value).isprintable() for name, value in parts):
+        raise LinkError("a link cannot contain control characters or invisible characters")
     actions = _parse_actions([value for name, value in parts if name == "do"])
     named = {name: value for name, value in parts if name != "do"}
+    if len(named) + len(actions) < len(parts):
+        raise LinkError("only `do` can appear more than once in a link")
+    if "lesson" in named and len(parts) > 1:
+        raise LinkError("a link to a lesson cannot have other parts")
     shown_from = _parse_time(named.pop("at")) if "at" in named else Link().shown_from
     fingerprint, tab, lesson = (named.pop(name, "") for name in ("sim", "tab", "lesson"))
-    if not re.fullmatch(r"[0-9]{0,3}", lesson):
+    if tab and tabs is not None and tab.lower() not in tabs:
+        raise LinkError(f"there is no tab {tab[:40]!r} (the tabs are {', '.join(tabs)})")
+    if not re.fullmatch(r"([1-9][0-9]{0,2})?", lesson):
         raise LinkError(f"{lesson[:40]!r} is not the number of a lesson")
     setup = _parse_setup(named)
     added = sum(isinstance(act, ManualFault) and act.verb == "add" for _, act in actions)
@@ -122,7 +132,7 @@ def parse_link(text: str) -> Link:
         for _, action in actions:
             if isinstance(action, ManualRequest) and action.node not in names:
                 raise LinkError(f"there is no node {action.node!r}")
-    return Link(setup, actions, shown_from, fingerprint, tab, int(lesson or 0))
+    return Link(setup, actions, shown_from, fingerprint, tab.lower(), int(lesson or 0))
 
 
 def _parse_setup(named: dict[str, str]) -> Setup:

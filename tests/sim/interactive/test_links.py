@@ -29,7 +29,7 @@ from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand
 from tui.cli.commands import sim
 
-TYPED = st.characters(exclude_categories=["Cc", "Cs"])
+TYPED = st.characters(exclude_categories=["C", "Z"], include_characters=" ")
 QUIET = replace(DEFAULT_SETUP, nodes=3, rooms=0, answers_per_s=0)
 
 
@@ -125,6 +125,7 @@ def test_a_request_can_use_a_node_that_joins_later() -> None:
         "#do=1801+heal", "#do=-1+heal", "#do=1", "#do=1+eval+1", "#do=1+put+n1", "#do=1+get+n1+'",
         "#do=1+get+n1+k+r=99", "#do=1+kill+%3Cb%3E", "#lesson=x", "#do=1+get+n1+%1B[2J", "#tab=" + "x" * 16_000,
         "#" + "do=1+heal&" * 501, "#do=1+get+n1+k+zz=1", "#do=1+get+n6+k", "#do=1+put+n0+k+v",
+        "#do=1+put+n1+a%E2%80%AEb+v", "#do=1+put+n1+k+%E2%80%8B", "#seed=1&seed=2", "#lesson=0", "#lesson=1&seed=2",
     ],
     ids=lambda text: text[:30],
 )  # fmt: skip
@@ -156,7 +157,9 @@ def test_another_fingerprint_gives_a_warning() -> None:
     assert link_notice(parse_link(f"#sim={ours}"), ours) == link_notice(Link(), ours) == ""
 
 
-@pytest.mark.parametrize("arguments", [["#nodes=99"], ["#seed=1", "--seed", "2"], ["#lesson=1"]])
+@pytest.mark.parametrize(
+    "arguments", [["#nodes=99"], ["#seed=1", "--seed", "2"], ["#lesson=1"], ["#tab=rign"]]
+)
 def test_sim_rejects_an_unusable_link(
     arguments: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:

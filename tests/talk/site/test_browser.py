@@ -105,6 +105,8 @@ async def tap(page: Page, x: float, y: float) -> None:
 
 def test_the_site_has_its_parts_and_no_local_path(site: Path) -> None:
     assert (site / "manual" / "handout.html").stat().st_size > 100_000
+    for page, top in (("manual/handout.html", "../"), ("lessons.html", "")):
+        assert f'<a href="{top}index.html">' in (site / page).read_text("utf-8")
     notices = (site / "licenses.txt").read_text()
     assert all(f"==> {name} " in notices for name in ("pyodide", "@xterm/xterm", "textual"))
     (app,) = site.glob("assets/*/app.bin")
@@ -126,6 +128,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
             await wait_for(
                 page, f"/Latency/.test({SCREEN}) && /[\\u2801-\\u28ff]{{5}}/.test({SCREEN})"
             )
+    assert "quit" not in await page.evaluate(SCREEN)
     await page.press("1", "R")
     await wait_for(page, f"{SCREEN}.includes('needs the terminal version')")
     await run_command(page, "step")
@@ -199,6 +202,7 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
 
     page = await host.browser.open(f"{host.url}#lesson=1")
     await wait_for(page, f"{LIVE} && {TEXT}.includes('Meet the cluster')")
+    assert "quit" not in await page.evaluate(SCREEN)
     await click(page, "[data-button=lessons]")
     await wait_for(page, f"{TEXT}.includes('Completed')")
     assert_clean(page, host)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import os
 import re
+import subprocess
 import sys
 import time
 from hashlib import sha256
@@ -12,11 +14,14 @@ from zipfile import ZipFile
 import pytest
 
 import masterless
+from cluster.sim.simulator import START
 from talk.site import build, manual, precompile, vendor
 from talk.site.output import RECORD, write_site
 from talk.site.runtime import ROOT
 from talk.site.vendor import Pin, fetch, read_pins
 from tui.cli.errors import CommandError
+from tui.scene import Scene, clock
+from tui.view.model import ClusterView
 
 
 def contents(directory: Path) -> dict[str, bytes]:
@@ -182,5 +187,23 @@ def test_truncated_bytecode_is_compiled_again(
     assert precompile.cached_bytecode("a.py", b"a = 1").stat().st_size > length
 
 
-def test_the_loading_pictures_say_that_the_cluster_is_simulated() -> None:
-    assert all(b"SIMULATED" in picture for picture in build._pictures().values())
+def test_the_loading_pictures_show_the_start_of_a_simulation() -> None:
+    start = clock(Scene(ClusterView(), START), START, 0).encode()
+    assert all(b"SIMULATED" in each and start in each for each in build._pictures().values())
+
+
+@pytest.mark.slow
+def test_a_killed_build_leaves_no_directory(tmp_path: Path) -> None:
+    tool = "mktemp -d; kill -9 $PPID; exec sleep 100"
+    script = f"""
+from talk.site.vendor import run_tool, scratch_directory
+with scratch_directory() as directory:
+    run_tool("test", "sh", "-c", {tool!r}, directory=directory)
+"""
+    environment = os.environ | {"TMPDIR": str(tmp_path)}
+    killed = subprocess.run([sys.executable, "-c", script], cwd=ROOT, env=environment, check=False)
+    assert killed.returncode == -9
+    deadline = time.monotonic() + 60
+    while any(tmp_path.iterdir()):
+        assert time.monotonic() < deadline
+        time.sleep(0.05)

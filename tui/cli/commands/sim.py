@@ -30,6 +30,7 @@ from tui.cli.options import (
 )
 from tui.cli.output import warn
 from tui.cli.parser import Commands, Parser
+from tui.names import TABS_BY_NAME
 from tui.terminal import can_draw
 
 if TYPE_CHECKING:
@@ -323,7 +324,7 @@ def _read_link(args: argparse.Namespace) -> Link | None:
         message = "a link defines the whole simulation. Use only --speed, --serve and the display options with it."
         raise CommandError(message, EXIT_USAGE)
     try:
-        link = parse_link(args.link)
+        link = parse_link(args.link, TABS_BY_NAME)
     except LinkError as error:
         raise CommandError(f"invalid link: {error}", EXIT_USAGE) from None
     if link.lesson:

@@ -10,7 +10,7 @@ from typing import Final
 from tui.commands import offered_commands
 from tui.draw.frame import Frame, StyledText
 from tui.glyphs import SETS, Glyphs
-from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text
+from tui.keys import KEYS, PROGRAM, Key, controls_simulation, format_keys, help_text, is_supported
 from tui.names import TAB_DIGITS, Action, ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.footer import format_key_label
@@ -105,7 +105,7 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and key.action not in TAB_DIGITS
         and not (scene.stepping and screen == "flow" and key.action in _REPLACED_IN_STEP_MODE)
         and (controls_simulation(scene) or not key.simulated)
-        and (key.remote or not scene.is_browser_viewer)
+        and is_supported(key.action, scene)
         and (scene.can_inject_faults or not key.fault)
         and not (scene.foreign and key.process)
         and (
@@ -168,7 +168,7 @@ def _command_help_lines(scene: Scene, width: int) -> list[StyledText]:
     names = ", ".join(command.name for command in opens_tab)
     lines = labelled_lines("TAB", f"Open a tab by name: {names}", column, width)
     for command in available:
-        if command not in opens_tab:
+        if command not in opens_tab and (not command.action or is_supported(command.action, scene)):
             lines += labelled_lines(command.syntax, command.help, column, width)
     return lines
 

@@ -202,13 +202,13 @@ class UsedKey(NamedTuple):
 
 
 def used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
-    """Return up to `limit` recently used keys, newest first. Keys that the trace truncated are
-    omitted.
+    """Return up to `limit` recently used keys, newest first. A key is omitted if the trace
+    truncated it or masked a control character, because that label would name another key.
     """
     keys: dict[str, UsedKey] = {}
     for fact in TraceIndex(trace).operations():
         match fact.payload:
-            case OperationStarted(key=key, kind=kind) if key and not key.endswith("…"):
+            case OperationStarted(key=key, kind=kind) if key and key[-1] != "…" and "·" not in key:
                 keys.setdefault(key, UsedKey(key, kind != "get", fact.node, fact.at))
             case _:
                 pass
