@@ -8,7 +8,8 @@ DIR is a folder that `masterless site` built. Prints one JSON line per figure.
   that frame divided by the time to start unmodified Pyodide in a worker. Each load has a new browser.
 - `speed`: The simulated seconds per second that five nodes reach after a kill, at `:speed 100`.
 - `memory`: The size of Python's heap, while the simulation runs for `--minutes` simulated minutes
-  as fast as it can. The last quarter of the run must add at most 2%.
+  as fast as it can. The last quarter of the run must add at most 2%. The simulation gets long turns,
+  because it would hardly advance between the frames on a busy machine.
 """
 
 from __future__ import annotations
@@ -41,6 +42,11 @@ BARE = {
         performance.mark("live"); document.body.dataset.state = "live"; };</script>""",
     "bare.js": b'import {loadPyodide} from "./pyodide.mjs"; await loadPyodide(); postMessage(0);',
 }
+LONG_TURNS = """pyodide.runPython(`
+from tui.dashboard import pacing
+from tui.sources import simulated
+assert pacing.FOLD_US and simulated.WITHIN_US
+pacing.FOLD_US = simulated.WITHIN_US = 3_000_000`)"""
 
 
 @asynccontextmanager
@@ -113,6 +119,7 @@ async def measure_memory(site: Path, minutes: int) -> bool:
     async with visit(site, []) as (browser, page):
         began = await simulated_seconds(browser)
         await run_command(page, "speed 100")
+        await evaluate_in_worker(browser, LONG_TURNS)
         for eighth in range(1, 9):
             while await simulated_seconds(browser) < began + minutes * 60 * eighth / 8:  # noqa: ASYNC110
                 await asyncio.sleep(1)
