@@ -227,9 +227,9 @@ def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraf
     if payload.unreadable < 0 or (payload.unreadable, payload.audited) == known:
         return None
     if payload.unreadable:
-        missing = f"{payload.unreadable:,} of {payload.audited:,} acknowledged writes"
+        missing = f"{payload.unreadable:,} of {payload.audited:,} sampled writes"
         return Phrase(f"The audit couldn't read {missing}", "bad")
-    return Phrase(f"The audit read back all {payload.audited:,} acknowledged writes", "good")
+    return Phrase(f"The audit read back all {payload.audited:,} sampled writes", "good")
 
 
 def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:

@@ -123,7 +123,7 @@ ENTRIES: Final = (
     E(("acknowledged", "none lost", "no write lost"),
       "The client received confirmation that its write is stored. Such a write must never be lost.",
       describe_acked_writes),
-    E(("read back", "readable"), "Acknowledged writes are read again later, to check that none was lost."),
+    E(("read back", "readable"), "A sample of the acknowledged writes is read again later, to check that none was lost."),
     E(("given up", "refused", "failed"), "Client requests that did not succeed after all retries."),
     E(("answers", "answers/s", "answers per second", "answers a second", "answered", "operations answered"),
       "Client requests that succeeded per second.",

@@ -33,6 +33,7 @@ from tui.status.details.key_detail import (
     value_text,
 )
 from tui.status.state.coverage import common_ring, node_state
+from tui.status.state.masters import architecture_of
 from tui.status.state.placement import Location, locate_key
 from tui.status.state.system import engine_info
 from tui.status.text.external_systems import unavailable_reason
@@ -279,7 +280,9 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
     )
     hidden = max(0, len(events) - (box.height - 2))
     notes = [f"{counted(hidden, 'earlier event')} not shown"] if hidden else []
-    if older := count_replaced_values(inspection.copies):
+    # A master numbers the writes of all keys together, so its versions don't count a key's writes.
+    older = count_replaced_values(inspection.copies)
+    if older and architecture_of(scene.view) == "masterless":
         notes.append(f"{counted(older, 'older value')} replaced")
     inner = paint_panel(
         frame,

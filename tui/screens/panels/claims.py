@@ -22,7 +22,8 @@ from tui.status.state.coverage import (
     partitions_by_replica_count,
     replicas_per_member,
 )
-from tui.status.state.masters import architecture_of
+from tui.status.state.masters import architecture_of, leaders
+from tui.status.state.system import engine_info
 from tui.view.format import counted, duration
 
 ClaimMark = Literal["yes", "no", "open", "pending"]
@@ -89,14 +90,17 @@ def read_write_claims(scene: Scene) -> list[MeasuredClaim]:
 
 
 def _durability_claim(scene: Scene) -> MeasuredClaim | None:
-    """Return the result of the last audit, which reads back the acknowledged writes."""
+    """Return the result of the last audit, which reads back a sample of the acknowledged writes."""
     load = scene.view.load
     if load is None or load.unreadable < 0 or not load.audited:
         return None
-    figure = f"{load.audited - load.unreadable:,} of {load.audited:,} read back"
+    figure = f"in a sample of {load.audited:,}"
     if not load.unreadable:
+        if discarded_write_count(scene):
+            return None  # The sample has missed the writes that are known to be lost.
         return MeasuredClaim("yes", NO_WRITE_LOST, figure, f"0 of {load.audited:,} writes lost")
     brief = f"{load.unreadable:,} of {load.audited:,} writes unreadable"
+    figure = f"{load.unreadable:,} missing {figure}"
     return MeasuredClaim(
         "open" if audit_preceded_recovery(scene.view) else "no", NO_WRITE_LOST, figure, brief
     )
@@ -172,13 +176,19 @@ def _single_master_claim(scene: Scene) -> MeasuredClaim | None:
     return MeasuredClaim("no" if overlap else "yes", "One master at a time", figure, brief)
 
 
+def discarded_write_count(scene: Scene) -> int:
+    """Return the number of acknowledged writes that former masters have discarded."""
+    discards = scene.view.court.discards if architecture_of(scene.view) == "failover" else ()
+    return sum(discard.count for discard in discards)
+
+
 def _no_discarded_writes_claim(scene: Scene) -> MeasuredClaim | None:
     """Report how many acknowledged writes were discarded. Return None unless the architecture is
     `failover`, the only one that discards such writes.
     """
     if architecture_of(scene.view) != "failover":
         return None
-    count = sum(discard.count for discard in scene.view.court.discards)
+    count = discarded_write_count(scene)
     figure = f"{counted(count, 'write')} discarded"
     return MeasuredClaim("no" if count else "yes", "No acked write discarded", figure, figure)
 
@@ -208,6 +218,13 @@ def _quorum_claim(scene: Scene) -> MeasuredClaim | None:
         return None
     total, safe = sum(counts), sum(counts[quorum:])
     figure = f"{safe} of {total} partitions"
+    kind = architecture_of(scene.view)
+    if kind != "masterless" and engine_info(scene.view) is None:
+        if not leaders(scene.view, scene.now):
+            return MeasuredClaim("no", "A master is serving", "no master", "no master is serving")
+        if kind != "majority":  # The other architectures with a master have no quorum.
+            mark: ClaimMark = "yes" if safe == total else "no"
+            return MeasuredClaim(mark, "All data is reachable", figure, f"{figure} reachable")
     text = f"Quorum of {quorum} {'on one side' if membership.network_groups else 'reachable'}"
     return MeasuredClaim("yes" if safe == total else "no", text, figure, f"quorum for {figure}")
 

@@ -298,8 +298,8 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[i
     all nodes of the other side together.
     """
     config, kind = reported_config(scene), architecture_of(scene.view)
-    if config is None or config.profile == "lesson" or kind in ("single", "primary"):
-        return []  # These architectures have no replicas to rebuild.
+    if config is None or config.profile == "lesson" or kind != "masterless":
+        return []  # The architectures with a master don't rebuild replicas.
     leaving: dict[tuple[NodeId, ...], list[_PendingRemoval]] = {}
     """The departing nodes, by the group whose ring they leave."""
     half_gone = False
@@ -313,7 +313,7 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[i
         if not any(_sees_majority(scene, membership, observer) for observer in dead):
             half_gone = True
             continue
-        copies = _count_replicas_to_rebuild(scene, name, side) if kind == "masterless" else 0
+        copies = _count_replicas_to_rebuild(scene, name, side)
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
         leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))

@@ -58,6 +58,9 @@ def _role_text_and_colour(
     rule = node.rule
     if not rule.leads and not rule.master:
         return [f"has no {word}", f"no {word}"], "bad"
+    master = scene.view.nodes.get(rule.master)
+    if master is not None and master.process == "gone":
+        return [f"waits for {labels.get(rule.master, rule.master)}"], "bad"
     text = word if rule.leads else f"follows {labels.get(rule.master, rule.master)}"
     return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""
 

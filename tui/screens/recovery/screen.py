@@ -19,7 +19,12 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
 from tui.screens.observed.recovery import paint_measured_recovery, shown_recovery
-from tui.screens.panels.claims import NO_WRITE_LOST, MeasuredClaim, measure_claims
+from tui.screens.panels.claims import (
+    NO_WRITE_LOST,
+    MeasuredClaim,
+    discarded_write_count,
+    measure_claims,
+)
 from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.stages import (
     current_stage_index,
@@ -257,7 +262,8 @@ def _paint_claims(frame: Frame, scene: Scene, box: Box) -> None:
     guarantees take priority.
     """
     measured = measure_claims(scene)
-    if scene.view.load is not None and all(claim.text != NO_WRITE_LOST for claim in measured):
+    awaits_audit = scene.view.load is not None and not discarded_write_count(scene)
+    if awaits_audit and all(claim.text != NO_WRITE_LOST for claim in measured):
         measured.insert(
             0, MeasuredClaim("pending", NO_WRITE_LOST, "not audited yet", "no audit yet")
         )

@@ -95,9 +95,11 @@ def _data_loss_alarms(view: ClusterView, now: int) -> list[Finding]:
     load = view.load
     if load is not None and load.unreadable > 0 and not audit_preceded_recovery(view):
         impact = f"{load.unreadable:,} acknowledged writes are lost"
-        writes = f"{load.unreadable:,} of {load.audited:,} acknowledged writes"
+        writes = f"{load.unreadable:,} of {load.audited:,} sampled writes"
         alarm = Finding("data-lost", impact, subcode="audit-failed")
-        alarms.append(restate(alarm, f"Data loss: {writes} cannot be read", f"{writes} are lost"))
+        alarms.append(
+            restate(alarm, f"{writes} were acknowledged but cannot be read", f"{writes} are lost")
+        )
     if names := lost_disks(view, now):
         impact, cause = "Keys might be lost", lost_data_text(names, len(names))
         alarm = Finding("data-lost", impact, cause, names, subcode="new-disks")
@@ -373,7 +375,9 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
             return None
         share = _format_key_share(below_quorum, ring.partitions)
         verb = "has" if below_quorum == ring.partitions else "have"
-        text = f"{share} {verb} too few replicas for a quorum"
+        has_one_replica = architecture_of(view) in ("single", "primary")
+        lack = "no reachable replica" if has_one_replica else "too few replicas for a quorum"
+        text = f"{share} {verb} {lack}"
         return _too_few_owners_alarm("below-quorum", text)
     up = {name for name, node in nodes.items() if serves(node, membership)}
     largest_group = max((len(up & {*side}) for side in membership.network_groups), default=len(up))

@@ -113,6 +113,8 @@ def describe_service(view: ClusterView, membership: Agreement, evidence: Evidenc
         noun = "a single point" if len(points) in (1, count) else "single points"
         rest, subcode = f"but {subject} {noun} of failure", "single-points"
         short = f"{count:,} nodes are serving, with a single point of failure"
+        if architecture_of(view) == "single":
+            short = f"{points[0]} serves all requests, and is a single point of failure"
     elif operations:
         rest, subcode = f"during {first_and_more(operations)}", "operations"
         short = serve

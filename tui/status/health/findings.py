@@ -307,7 +307,7 @@ def _add_data_loss_warnings(context: VerdictContext, draft: _Draft) -> _Draft:
         )
         early = statement(
             "audit-early",
-            f"{share} acknowledged writes were unreadable {age} ago",
+            f"{share} sampled writes were unreadable {age} ago",
             f"{share} writes were unreadable {age} ago",
             detail="before hinted handoff finished",
         )

@@ -23,6 +23,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import hints_waiting, present, statement
 from tui.status.state.agreement import Agreement, is_live
+from tui.status.state.masters import architecture_of
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import (
     FIRST_POLLS_US,
@@ -630,7 +631,8 @@ def _describe_finished_incident(
     if declared and not incident.removed:
         parts.append(f"declared dead after {duration(declared)}")
     away, recovery = outage_and_recovery([incident])
-    if recovery and engine_info(view) is not None:
+    has_no_spare = architecture_of(view) in ("single", "primary")
+    if recovery and (has_no_spare or engine_info(view) is not None):
         parts = [f"returned after {duration(away)}", f"recovery took another {duration(recovery)}"]
         brief = [f"Recovery took {duration(recovery)} after an outage of {duration(away)}"]
     elif recovery:

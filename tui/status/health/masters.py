@@ -77,10 +77,10 @@ def master_clauses(
         )
         return "plain", [not_elected]
     if not situation.masters:
-        return "bad", [
-            *discarded,
-            *(_describe_split(situation, split) if split else _describe_missing_master(situation)),
-        ]
+        causes = _describe_split(situation, split) if split else []
+        if has_fixed_master or not split:  # No side of a split can replace a fixed master.
+            causes = [*_describe_missing_master(situation), *causes[-1:]]
+        return "bad", [*discarded, *causes]
     if split:
         return "bad", [*discarded, *_describe_split(situation, split)]
     if discarded:
@@ -397,13 +397,16 @@ def _describe_leader(situation: _MasterContext) -> Finding:
 
 def _describe_master_change(situation: _MasterContext) -> tuple[Tone, list[Finding]] | None:
     """Describe a recent change of master, including how long the cluster had no master. Return None
-    if the master has not changed recently.
+    if the master has not changed recently, or if the cluster has recovered since the change.
     """
     master = situation.masters[0]
     began, last = leading_since(situation.view, master), last_mastership(situation.view)
     if last is None or not began or situation.now - began > RECENT_CHANGE_US or last.node == master:
         return None
     if last.ended - last.began < FOUNDING_US:
+        return None
+    incidents = situation.view.incidents
+    if incidents and all(i.ended for i in incidents) and max(i.ended for i in incidents) > began:
         return None
     term = situation.view.nodes[master].rule.term
     gap = began - last.ended

@@ -1,0 +1,50 @@
+"""The checks and the verdict of the architectures that have a master."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+
+from cluster.config import SECOND
+from cluster.facts import WorkloadCounted
+from cluster.sim.faults import Episode
+from tests.tui.status import mastered
+from tests.tui.truth.run import Run, setup_of
+from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.screens.panels.claims import NO_WRITE_LOST, measure_claims
+from tui.screens.panels.forecast import upcoming_events
+from tui.screens.registry import paint_screen
+from tui.status.health.cluster_state import cluster_state
+from tui.view.model import ClusterView
+
+
+def scene_after(facts):
+    view = fold(ClusterView(), facts)
+    return Scene(view, view.at)
+
+
+def test_check_fails_while_no_master_serves_although_all_replicas_are_up():
+    scene = scene_after(mastered.majority_death())
+    assert [claim.mark for claim in measure_claims(scene)].count("no") == 1
+    assert cluster_state(scene.view, scene.now) == "UNAVAILABLE"
+
+
+def test_clean_sample_does_not_hide_discarded_writes():
+    scene = scene_after(mastered.two_masters())
+    load = WorkloadCounted(900, 0, 0, 0, 200, 1_000_000, 10, 10)
+    scene = replace(scene, view=replace(scene.view, load=load))
+    assert NO_WRITE_LOST not in "".join(paint_screen("recovery", scene, 120, 36).lines())
+
+
+def test_cluster_with_a_master_announces_no_ring_change():
+    scene = scene_after(mastered.majority_death())
+    assert all(forecast.stage != "rebuilt" for forecast in upcoming_events(scene))
+
+
+@pytest.mark.slow
+def test_cluster_is_healthy_once_it_has_recovered_under_a_new_master():
+    setup = replace(setup_of(0), architecture="majority", nodes=5, duration_us=3 * SECOND)
+    *_, scene = Run(setup, (Episode(1, "partition", 0, 0, "n1", ("n2",)),)).scenes()
+    assert len({term.node for term in scene.view.court.terms}) > 1
+    assert cluster_state(scene.view, scene.now) == "HEALTHY"
