@@ -38,6 +38,8 @@ from cluster.runtime.process import prepare_fast_imports
 
 COMMAND_LINE_MAX: Final = 2_048
 """Bytes reserved for the command line that `ps` shows for a forked node."""
+TITLE_BYTES_MIN: Final = 640
+"""The least space for that command line with which the server can be a fork of the lab."""
 REQUEST_BYTES_MAX: Final = 65_536
 FORKS_WITHIN_S: Final = 5.0
 """Timeout for a fork, in seconds. A fork takes about 5 ms and blocks the lab's event loop."""
@@ -57,12 +59,17 @@ class ForkServer:
         """Start the server process, which imports the node's modules in the background.
 
         With `inherit_modules`, the server is a fork of this process, and is idle until `preload` is
-        called. The option is ignored if other threads are running, because they might hold locks.
+        called. The option is ignored if other threads are running, because they might hold locks, or
+        if a node's command line wouldn't fit.
         """
         self.closed = False
         self._imported: asyncio.Task[bytes] | None = None
         self._socket, server_socket = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        self._is_idle = inherit_modules and threading.active_count() == 1
+        self._is_idle = (
+            inherit_modules
+            and threading.active_count() == 1
+            and _title_area()[2] >= TITLE_BYTES_MIN
+        )
         self._process: subprocess.Popen[bytes] | _ServerFork
         with server_socket:
             if self._is_idle:
@@ -288,23 +295,33 @@ def _serve_fork_requests(parent_socket: socket.socket) -> list[str]:
         return json.loads(request)
 
 
+def _title_area() -> tuple[int, int, int]:
+    """Return the address of this process's arguments, their size, and the longest title that fits.
+
+    If the arguments aren't padded, a title continues into the original environment.
+    """
+    try:
+        fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
+    except OSError:
+        return 0, 0, 0
+    start, end, environment_start, environment_end = map(int, fields[45:49])
+    extends = end - start <= COMMAND_LINE_MAX and environment_start == end
+    return start, end - start, (environment_end if extends else end) - start - 2
+
+
 def _set_process_title(command: list[str]) -> None:
     """Set the command line that `ps` shows, by overwriting the server's arguments.
 
-    A nonzero last byte makes the kernel read the area as one null-terminated string. The arguments
-    of a forked server aren't padded, so its string continues into the original environment.
+    A nonzero last byte makes the kernel read the area as one null-terminated string.
     """
-    fields = Path("/proc/self/stat").read_text().rpartition(")")[2].split()
-    start, end, environment_start, environment_end = map(int, fields[45:49])
-    is_padded = end - start > COMMAND_LINE_MAX
-    capacity = (end if is_padded or environment_start != end else environment_end) - start - 2
+    start, size, capacity = _title_area()
     if capacity <= 0:
         return  # The system doesn't report the arguments' address.
 
     import ctypes
 
     text = " ".join(command).encode(errors="surrogateescape")[:capacity]
-    title = (text + b"\0").ljust(end - start - 1, b"\0") + b" "
+    title = (text + b"\0").ljust(size - 1, b"\0") + b" "
     ctypes.memmove(start, title, len(title))
 
 
