@@ -113,7 +113,10 @@ class StepTimer(Struct, frozen=True):
 
     node: str
     label: str
+    """A noun phrase without its article, such as "write timeout on n4"."""
     remaining_us: int
+    effect: str = ""
+    """What happens when the timer fires, as a clause."""
 
 
 class StepReplica(Struct, frozen=True):
@@ -153,6 +156,10 @@ class StepState(Struct, frozen=True):
     background: tuple[StepMessage, ...] = ()
     """The unrelated messages in flight."""
     replicas: tuple[StepReplica, ...] = ()
+    roles: dict[str, str] = {}
+    """The part that each node plays in the latest operation, such as "coordinator"."""
+    forecast: str = ""
+    """A sentence that says what a read of `key` would do now."""
 
     def fire_command(self, index: int) -> StepCommand:
         """Return the command that fires the timer at this index of `timers`."""

@@ -148,10 +148,12 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
         paint_hashing_panel(frame, scene, box, panel_name, picture.view.options)
         return
     if panel_name == "steps" and scene.stepping is not None:
+        # The forecast of a read would give away the answer to the card's question.
+        steps = replace(scene.stepping, state=replace(scene.stepping.state, forecast=""))
         if box.width >= _LARGE.width:
             sequence, box = box.split_left(box.width - _SIDE_BY_SIDE_WIDTH)
-            paint_sequence(frame, scene, scene.stepping, sequence)
-        paint_compact(frame, scene, box)
+            paint_sequence(frame, scene, steps, sequence)
+        paint_compact(frame, replace(scene, stepping=steps), box)
         return
     if box.width >= _SIDE_BY_SIDE_WIDTH:
         ring, panel = box.split_left(min(box.width * 19 // 40, 2 * box.height + 14))

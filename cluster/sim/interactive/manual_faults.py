@@ -58,8 +58,8 @@ class ManualFaults:
         """The episodes that undo can end, oldest first."""
 
     def perform(self, action: ManualFault) -> str:
-        """Apply a fault command and return a status message. Raise `FaultRefusedError` if it is
-        invalid.
+        """Apply a fault command and return a clause in the past tense, such as "killed n3". Raise
+        `FaultRefusedError` if the command is invalid.
         """
         match action.verb:
             case "add":
@@ -101,7 +101,7 @@ class ManualFaults:
             return "stopped the packet loss"
         for name in self._faults.expected:
             self._begin("loss", name, amount=percent * 10)
-        return f"packet loss is now {percent} %"
+        return f"set the packet loss to {percent} %"
 
     def _set_node_delay(self, name: str, delay_ms: int) -> str:
         if name not in self._world.hosts:
@@ -116,7 +116,7 @@ class ManualFaults:
                 raise FaultRefusedError(f"{name} has no injected delay", "nothing-to-undo")
             return f"removed the delay of {name}"
         self._begin("delay", name, amount=delay_ms * MS)
-        return f"packets from {name} are now delayed by {delay_ms:,} ms"
+        return f"delayed the packets from {name} by {delay_ms:,} ms"
 
     def _split(self, verb: FaultOrder, names: tuple[str, ...], *, one_way: bool) -> str:
         if verb == "cut":
@@ -149,16 +149,16 @@ class ManualFaults:
         if verb not in NEEDS_A_PROCESS:
             fault = BY_ORDER[verb]
             self._begin(cast("LastingFault", fault.kind), name)
-            return f"{name} {fault.done}"
+            return f'injected the fault "{fault.kind}" into {name}'
         if host.node is None:
             raise FaultRefusedError(f"{name} is not running; press s to start it", "not-running")
         if verb == "drain":
             # The node reports the progress of the drain in facts, so the response isn't needed.
             self._world.ask(name, DrainCommand(on=True), lambda _response: None)
-            return f"{name} is moving its partitions to other nodes"
+            return f"started moving the partitions of {name} to other nodes"
         if verb == "kill" or verb == "leave":
             self._begin(verb, name)
-            return f"killed {name}" if verb == "kill" else f"{name} is leaving the cluster"
+            return f"killed {name}" if verb == "kill" else f"asked {name} to leave the cluster"
         if self._heal_faults({"pause"}, name):
             return f"resumed {name}"
         if verb == "resume":
@@ -184,9 +184,9 @@ class ManualFaults:
         while self._undo_stack:
             episode = self._undo_stack.pop()
             if episode.kind == "loss" and self._heal_faults({"loss"}):
-                return "undid: loss"
+                return "undid the packet loss"
             if self._faults.end(episode.number):
-                return f"undid: {episode.kind} {episode.subject}"
+                return f'undid the fault "{episode.kind}" of {episode.subject}'
         raise FaultRefusedError("nothing to undo", "nothing-to-undo")
 
     def _begin(self, kind: LastingFault, name: str, *peers: str, amount: int = 0) -> None:

@@ -134,11 +134,11 @@ class ManualRequests:
                 write_id = derive_write_id(request.value) if request.value else None
                 put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
             self._open[number], call.prepares = world.takes(request.node), False
-            ask(request.node, put, lambda response: self._finish(number, response))
+            call.request = ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
         get = GetRequest(request.key, request.r if is_get else 0, trace=is_get)
-        (ask if is_get else world.ask)(request.node, get, on_read)
+        call.request = (ask if is_get else world.ask)(request.node, get, on_read)
 
     def take_results(self) -> list[RequestResult]:
         results, self._results = self._results, []

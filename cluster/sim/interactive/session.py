@@ -218,7 +218,7 @@ class WatchedWorld:
                 self.world.run(max(self.world.now, START + WORKLOAD_START_US))
             return self.stepper.perform(action)
         if isinstance(action, ManualFault):
-            return self.stepper.inject(action.verb, lambda: self.acts.perform(action))
+            return self.stepper.inject(lambda: self.acts.perform(action))
         return self.stepper.start(
             f"{action.label} through {action.node}", lambda: self.requests.send(action)
         )

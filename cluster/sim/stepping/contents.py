@@ -7,6 +7,7 @@ from typing import Final
 
 from cluster import messages as m
 from cluster.outbox import format_key
+from cluster.values.members import MemberState
 from cluster.values.steps import MessageKind
 from cluster.values.typed_records import type_and_value
 from cluster.values.versions import Versions, live_siblings, node_of_actor
@@ -44,8 +45,19 @@ def format_values(versions: Versions) -> str:
 
 
 def format_version(versions: Versions) -> str:
-    entries = (f"{node_of_actor(actor)}: {count}" for actor, count in versions.context.items())
-    return "{" + ", ".join(sorted(entries)) + "}"
+    entries = (f"{node_of_actor(actor)}:{count}" for actor, count in versions.context.items())
+    return " ".join(sorted(entries)) or "none"
+
+
+def format_state(state: MemberState) -> str:
+    """Return a member's state as an adjective."""
+    return "departed" if state is MemberState.LEFT else state.word
+
+
+def join_words(items: list[str]) -> str:
+    """Join items as in "a, b and c". A comma precedes the last item if an item is itself a list."""
+    last = ", and " if any(" and " in item for item in items) else " and "
+    return last.join(filter(None, (", ".join(items[:-1]), *items[-1:])))
 
 
 def summarize(body: object) -> str:
@@ -81,7 +93,7 @@ def summarize(body: object) -> str:
 def describe(body: object) -> tuple[tuple[str, str], ...]:
     """Return the fields of a message that matter to a reader, as (name, value)."""
     body = getattr(body, "request", getattr(body, "response", body))
-    versions = getattr(body, "versions", None)
+    versions, is_write = getattr(body, "versions", None), isinstance(body, m.WriteResponse)
     fields = {
         "key": format_key(key_of(body)),
         "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
@@ -90,8 +102,8 @@ def describe(body: object) -> tuple[tuple[str, str], ...]:
         "term": str(getattr(body, "term", "")),
         "round": str(getattr(body, "round", "")),
         "probe of": getattr(body, "target", ""),
-        "outcome": getattr(body, "outcome", ""),
-        "replicas": ", ".join(getattr(body, "replicas", ())),
+        "outcome": ("ok" if body.outcome == "ok" else "unknown") if is_write else "",
+        "acks from" if is_write else "read from": ", ".join(getattr(body, "replicas", ())),
         "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
     }
     if isinstance(body, m.PutRequest):

@@ -8,9 +8,13 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.sim.stepping.gate import Closure, Flight, party
+from cluster.sim.stepping.contents import join_words
+from cluster.sim.stepping.gate import Closure, Flight, noun, party
 
-_NOUNS: Final = {"ack": "an ack", "reply": "the reply", "request": "the request"}
+_SENDS: Final = {
+    "ack": "sent an ack", "reply": "sent the reply", "request": "sent the request",
+    "forward": "forwarded the request", "result": "returned the result", "value": "sent its value",
+}  # fmt: skip
 
 
 class StepEvents(Struct):
@@ -27,16 +31,19 @@ class StepEvents(Struct):
     """The labels of the timers that fired while messages were travelling."""
     results: list[str] = []
     """A clause for each operation that ended."""
+    down: set[str] = set()
+    """The nodes that are down at the end of the step."""
 
 
 def explain(action: str, events: StepEvents, otherwise: str) -> str:
     """Return one sentence with the user's action and its effects. `otherwise` is the clause to use
     if nothing happened.
     """
-    timers = (f'the timer "{label}" fired meanwhile' for label in events.timers)
+    timers = (f"the {label} expired meanwhile" for label in events.timers)
     clauses = [*_closed_connections(events), *timers, *_node_actions(events)]
     clauses = [*clauses, *_other_losses(events), *events.results] or [otherwise]
-    effects = "; ".join(clauses) if len(clauses) > 2 else ", and ".join(clauses)
+    is_simple = len(clauses) <= 2 and not any(", and " in clause for clause in clauses)
+    effects = (", and " if is_simple else "; ").join(clauses)
     return f"You {action}{'; ' * bool(effects)}{effects}."
 
 
@@ -48,11 +55,12 @@ def _closed_connections(events: StepEvents) -> Iterable[str]:
         closures = [closure for closure in events.closures if closure.timed_out == timed_out]
         links = {frozenset(closure.nodes): "-".join(closure.nodes) for closure in closures}
         lost = [f for f in events.ended if f.fate == "lost" and _was_on(f, closures)]
-        noticed = _join(sorted({name for closure in closures for name in closure.noticed_by}))
+        noticed = join_words(sorted({name for closure in closures for name in closure.noticed_by}))
         if links:
-            subject = f"the {_join([*links.values()])} connection{'s' * (len(links) > 1)}"
-            loss = f" and lost {_count(lost)}" if lost else ""
-            yield f"{subject} {how}{loss}{f', which {noticed} noticed' * bool(noticed)}"
+            subject = f"the {join_words([*links.values()])} connection{'s' * (len(links) > 1)}"
+            yield f"{subject} {how}{f', which {noticed} noticed' * bool(noticed)}"
+            if lost:
+                yield f"{_describe_loss(lost)} with {'them' if len(links) > 1 else 'it'}"
 
 
 def _other_losses(events: StepEvents) -> Iterable[str]:
@@ -61,7 +69,11 @@ def _other_losses(events: StepEvents) -> Iterable[str]:
             yield f"{flight.name} was dropped as you chose"
     followed = (f for f in events.ended if f.fate == "lost" and f.followed)
     if lost := [flight for flight in followed if not _was_on(flight, events.closures)]:
-        yield f"{_count(lost)} {'were' if lost[1:] else 'was'} lost because a node is down"
+        down = sorted({end for f in lost for end in (f.sender, f.receiver)} & events.down)
+        reason = (
+            f"{join_words(down)} {'are' if down[1:] else 'is'} down" if down else "a node restarted"
+        )
+        yield f"{_describe_loss(lost)} because {reason}"
 
 
 def _was_on(flight: Flight, closures: list[Closure]) -> bool:
@@ -69,31 +81,28 @@ def _was_on(flight: Flight, closures: list[Closure]) -> bool:
     return flight.shares_connection and any(ends == set(closure.nodes) for closure in closures)
 
 
-def _count(flights: list[Flight]) -> str:
-    kinds = Counter(flight.kind if flight.followed else "background message" for flight in flights)
-    return _join([f"{count} {kind}{'s' * (count > 1)}" for kind, count in kinds.items()])
+def _describe_loss(flights: list[Flight]) -> str:
+    kinds = Counter(noun(f.kind) if f.followed else "background message" for f in flights)
+    counts = join_words([f"{count} {kind}{'s' * (count > 1)}" for kind, count in kinds.items()])
+    return f"{counts.replace('replys', 'replies')} {'were' if flights[1:] else 'was'} lost"
 
 
 def _node_actions(events: StepEvents) -> Iterable[str]:
     receivers: dict[tuple[str, str], list[str]] = {}
     for flight in events.sent:
-        noun = _NOUNS.get(flight.kind, f"a {flight.kind}")
+        verb = _SENDS.get(flight.kind, f"sent a {noun(flight.kind)}")
         receiver = party(flight.receiver)
         if owner := getattr(flight.body, "hint_for", ""):
             receiver += f" (a fallback for {owner})"
-        receivers.setdefault((flight.sender, noun), []).append(receiver)
+        receivers.setdefault((flight.sender, verb), []).append(receiver)
     sends = [
-        (sender, f"sent {noun} to {_join(list(dict.fromkeys(names)))}")
-        for (sender, noun), names in receivers.items()
+        (sender, f"{verb} to {join_words(list(dict.fromkeys(names)))}")
+        for (sender, verb), names in receivers.items()
     ]
     phrases: dict[str, list[str]] = {}
     for node, phrase in (*events.changes, *sends):
         phrases.setdefault(party(node), []).append(phrase)
     nodes: dict[str, list[str]] = {}
     for node, done in phrases.items():
-        nodes.setdefault(_join(done), []).append(node)
-    return [f"{_join(names)} {phrase}" for phrase, names in nodes.items()]
-
-
-def _join(items: list[str]) -> str:
-    return " and ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
+        nodes.setdefault(join_words(done), []).append(node)
+    return [f"{join_words(names)} {phrase}" for phrase, names in nodes.items()]

@@ -8,21 +8,31 @@ from msgspec import Struct
 
 from cluster.masters.replication import write_stamp_of
 from cluster.messages import GetRequest, Ping, ReadResponse, WriteResponse
+from cluster.node import Node
 from cluster.sim.network import RESPONSE_TIMEOUT_US
 from cluster.sim.simulator import Host, World
-from cluster.sim.stepping.contents import summarize, values_of
+from cluster.sim.stepping.contents import (
+    format_state,
+    format_values,
+    join_words,
+    summarize,
+    values_of,
+)
 from cluster.sim.stepping.gate import Flight, MessageGate
 from cluster.store.operations import Operation
 from cluster.store.ring import partition_of
-from cluster.values.members import NodeId
+from cluster.values.members import SUSPECT, NodeId
 from cluster.values.steps import CLIENT, StepReplica, StepTimer
 from cluster.values.versions import EMPTY, Versions, includes_versions, was_ever_written
 
 _PROBE_TIMERS = {
-    "ping": "{node} asks others to probe {target}",
-    "probed": "{node} gives up on {target}",
-    "nack": "{node} sends a nack for {target}",
+    "ping": ("ping timeout", "asks other nodes to ping {target}"),
+    "probed": ("probe timeout", "concludes that its probe of {target} has failed"),
+    "nack": ("nack timeout", "reports with a nack that {target} has not responded"),
 }
+"""The name of each timer of a probe, and what its node does when it fires."""
+_Deadline = tuple[Host, int, str, str]
+"""A timer's node, its time on that node's clock, its name, and what the node does when it fires."""
 
 
 class Call(Struct, eq=False):
@@ -39,6 +49,9 @@ class Call(Struct, eq=False):
     """The node that the client talks to."""
     prepares: bool = False
     """Whether a write still waits for the read that fetches its causal context."""
+    request: Flight | None = None
+    flights: list[Flight] = []
+    """The followed messages that were sent while this was the latest operation."""
 
     def finish(self, response: object, *, write_sent: bool) -> None:
         """Record the result. Without a response, a write that was sent might have been applied."""
@@ -60,6 +73,7 @@ class Probe(Struct, eq=False):
     sender: str
     target: str
     started: bool = False
+    flights: list[Flight] = []
 
     @property
     def label(self) -> str:
@@ -107,6 +121,8 @@ class Focus:
             flight.followed = self._is_reading(flight.key)
         elif flight.kind in ("request", "forward", "write", "repair", "hint"):
             flight.followed = flight.key in self.keys
+        if flight.followed and self.latest is not None:
+            self.latest.flights.append(flight)
 
     def _classify_heartbeat(self, flight: Flight) -> None:
         """Follow the heartbeats with which a majority's master confirms a read."""
@@ -136,61 +152,83 @@ class Focus:
         """Return the timeouts that the operations and the held messages depend on, soonest first."""
         now = self._world.now
         due = [
-            (call.deadline, CLIENT, f"client gives up the {'read' if call.reads else 'write'}")
+            (call.deadline, CLIENT, f"client's {_noun(call.reads)} timeout", _CLIENT_EFFECTS[call.reads])
             for call in self.calls
             if not call.result
-        ]
-        local = [*self._operation_deadlines(), *self._probe_deadlines()]
-        due += [(h.clock.world(at, now), h.name, label) for h, at, label in local if h.running]
-        due += [
-            (f.arrived_at + RESPONSE_TIMEOUT_US, f.sender, f"{f.sender}-{f.receiver} TCP times out")
-            for f in self._gate.waiting()
-            if f.fate == "held" and f.shares_connection and self._gate.blocker(f) is None
-        ]
+        ]  # fmt: skip
+        for host, at, name, action in (*self._operation_deadlines(), *self._probe_deadlines()):
+            if host.running:
+                node = host.name
+                due.append(
+                    (host.clock.world(at, now), node, f"{name} on {node}", f"{node} {action}")
+                )
+        for f in self._gate.waiting():
+            if f.fate == "held" and f.shares_connection and self._gate.blocker(f) is None:
+                link, at = f"{f.sender}-{f.receiver}", f.arrived_at + RESPONSE_TIMEOUT_US
+                effect = f"the {link} connection closes, and all messages on it are lost"
+                due.append((at, f.sender, f"TCP timeout on {link}", effect))
         return [
-            StepTimer(node, label, at - now) for at, node, label in sorted(set(due)) if at > now
+            StepTimer(node, label, at - now, effect)
+            for at, node, label, effect in sorted(set(due))
+            if at > now
         ]
 
-    def _operation_deadlines(self) -> Iterator[tuple[Host, int, str]]:
+    def _operation_deadlines(self) -> Iterator[_Deadline]:
         for host, op in self._operations():
             assert host.node is not None
-            name, config = host.name, host.node.config.data
-            reads = isinstance(op.request, GetRequest)
-            silent = ", ".join(n for n in op.pending if n != name and n not in op.replaced)
+            config, reads = host.node.config.data, isinstance(op.request, GetRequest)
+            silent = join_words([n for n in op.pending if n != host.name and n not in op.replaced])
             if op.executing and silent:
                 if reads and op.candidates and not op.answered:
-                    delay = host.node.coordinator.reads.speculation_delay()
-                    yield host, op.started + delay, f"{name} asks another replica"
+                    at = op.started + host.node.coordinator.reads.speculation_delay()
+                    yield host, at, "slow-read timer", "sends the read to one more node"
                 at = op.executing_since + config.replica_timeout_us
-                yield host, at, f"{name} gives up on {silent}"
+                action = f"treats {silent} as unresponsive, and tries another node if it can"
+                yield host, at, "replica timeout", action
             if not op.answered and not op.suboperation:
                 at = op.started + config.operation_timeout_us
-                yield host, at, f"{name} times out the {'read' if reads else 'write'}"
+                action = f"stops waiting, and {'ends the read' if reads else 'reports an unknown outcome'}"
+                yield host, at, f"{_noun(reads)} timeout", action
 
-    def _probe_deadlines(self) -> Iterator[tuple[Host, int, str]]:
+    def _probe_deadlines(self) -> Iterator[_Deadline]:
         for sender, ping in self._pings:
             host = self._world.host(sender)
-            for timer, label in _PROBE_TIMERS.items():
+            for timer, (name, action) in _PROBE_TIMERS.items():
                 if at := host.timers.get((timer, str(ping.number))):
-                    yield host, at, label.format(node=sender, target=ping.target)
+                    yield host, at, name, action.format(target=ping.target)
 
     def progress(self) -> str:
         """Return the state of the latest operation, as the rest of a sentence."""
         latest = self.latest
         if isinstance(latest, Probe):
-            node = self._world.host(latest.sender).node
-            state = node.members.state(NodeId(latest.target)) if node is not None else None
-            if any(host.name == latest.sender for host, _, _ in self._probe_deadlines()):
-                return "waits for an ack"
-            view = f", and {latest.sender} considers it {state.word}" if state is not None else ""
-            return f"{'has ended' if latest.started else 'was not sent'}{view}"
+            return self._probe_progress(latest)
         if latest is None or latest.result:
             return latest.result if latest else ""
         if (host := self._world.hosts.get(NodeId(latest.node))) is not None and host.paused:
             return f"waits for {latest.node}, which is paused"
         if latest.prepares:
             return "waits for the read of its causal context"
-        for _, op in self._operations():
+        if (request := latest.request) is not None and request.fate != "delivered":
+            return f"waits for its request to reach {latest.node}"
+        if request is not None and request.reply is not None:
+            return "waits for its reply to reach the client"
+        return self._cluster_progress(latest)
+
+    def _probe_progress(self, probe: Probe) -> str:
+        if any(host.name == probe.sender for host, *_ in self._probe_deadlines()):
+            return "waits for an ack"
+        node = self._world.host(probe.sender).node
+        if node is None or (state := node.members.state(NodeId(probe.target))) is None:
+            return "has ended" if probe.started else "was not sent"
+        view = f"{probe.sender} considers {probe.target} {format_state(state)}"
+        if probe.started:
+            return f"has ended, and {view}"
+        return f"was not sent, because {view}" if state > SUSPECT else "was not sent"
+
+    def _cluster_progress(self, latest: Call) -> str:
+        """Return what the nodes that work on a read or a write are waiting for."""
+        progress = "waits for its result"
+        for host, op in self._operations():
             missing, reads = op.w - len(op.done), isinstance(op.request, GetRequest)
             if op.request.key != latest.key or op.answered or reads != latest.reads:
                 continue
@@ -202,7 +240,9 @@ class Focus:
                 )
             if self._world.config.architecture.kind == "majority" and not op.relayed_to:
                 return "waits for acks from a majority"
-        return "has no result yet"
+            if host.name == latest.node and (nodes := op.relayed_to or join_words([*op.pending])):
+                progress = f"waits for a response from {nodes}"
+        return progress
 
     def searching_nodes(self) -> set[str]:
         """Return the nodes whose read asks more than R nodes, because it has found no value."""
@@ -214,7 +254,61 @@ class Focus:
         reads = isinstance(op.request, GetRequest)
         return bool(reads and asks_all and exceeds_quorum and not was_ever_written(op.versions))
 
-    # --- replicas --------------------------------------------------------------------------------
+    # --- roles and replicas ----------------------------------------------------------------------
+
+    def roles(self) -> dict[str, str]:
+        """Return the part that each node plays in the latest operation."""
+        latest, architecture = self.latest, self._world.config.architecture.kind
+        if latest is None:
+            return {}
+        if isinstance(latest, Probe):
+            helpers = {f.receiver: "helper" for f in latest.flights if f.kind == "ping-req"}
+            return helpers | {latest.sender: "prober", latest.target: "target"}
+        owners = self._owners(latest.key)
+        roles = dict.fromkeys(owners, "worker" if architecture == "primary" else "replica")
+        if architecture != "masterless":
+            masters = (node.policy.rule().master for node in self._nodes())
+            return (
+                {latest.node: "entry point"} | roles | {name: "master" for name in masters if name}
+            )
+        sent = [f for f in latest.flights if f.kind == _noun(latest.reads)]
+        roles = {flight.receiver: "fallback" for flight in sent} | roles
+        roles[latest.node] = (
+            "coordinator" if latest.reads or latest.node in owners else "entry point"
+        )
+        return roles | {flight.sender: "coordinator" for flight in sent}
+
+    def forecast(self, key: bytes) -> str:
+        """Return a sentence about a read of a key at this moment. It prefers a stale replica."""
+        architecture, stored = self._world.config.architecture.kind, self.stored(key)
+        partition = partition_of(key, self._world.config.ring.partitions)
+        nodes = [node for node in self._nodes() if self._world.host(node.name).running]
+        nodes.sort(key=lambda node: self._is_newest(stored.get(node.name, EMPTY), stored))
+        for node in nodes:
+            name, versions = node.name, stored.get(node.name, EMPTY)
+            result = f'"{format_values(versions)}"' if values_of(versions) else "no value"
+            if node.policy.rule().leads and architecture in ("primary", "majority"):
+                source = "a worker" if architecture == "primary" else "a majority"
+                return f"The master {name} answers a read only after {source} has responded."
+            if node.policy.rule().leads:
+                return f"A read through the master {name} would return {result}."
+            has_partition = (
+                node.placement.owns(partition) and partition not in node.coordinator.reads.receiving
+            )
+            if architecture == "masterless" and has_partition and not node.members.leaving:
+                if not was_ever_written(versions):
+                    return (
+                        f"{name} has no value, so a read through {name} would ask the other nodes."
+                    )
+                return f"A read with R=1 through {name} would return {result}."
+        return "" if architecture == "masterless" else "No master can serve a read at the moment."
+
+    def _nodes(self) -> list[Node]:
+        return [host.node for host in self._world.hosts.values() if host.node is not None]
+
+    def _owners(self, key: bytes) -> tuple[str, ...]:
+        partition, nodes = partition_of(key, self._world.config.ring.partitions), self._nodes()
+        return nodes[0].placement.ring.owners[partition] if nodes else ()
 
     def stored(self, key: bytes) -> dict[str, Versions]:
         """Return the versions of a key on each disk that has the key."""
@@ -224,13 +318,10 @@ class Focus:
 
     def replicas(self, key: bytes, followed: list[Flight]) -> Iterator[StepReplica]:
         """Yield the owners of a key, and the other nodes that store it."""
-        world, stored = self._world, self.stored(key)
-        partition = partition_of(key, world.config.ring.partitions)
-        nodes = [host.node for host in world.hosts.values() if host.node is not None]
-        owners = nodes[0].placement.ring.owners[partition] if nodes else ()
+        world, stored, owners = self._world, self.stored(key), self._owners(key)
         for name in dict.fromkeys((*owners, *stored)):
             host, versions = world.host(name), stored.get(name, EMPTY)
-            newest = all(self._includes(versions, other) for other in stored.values())
+            newest = self._is_newest(versions, stored)
             hints = [to for to, _, hinted in host.disk.durable.hints if hinted == key]
             writes = [
                 flight
@@ -238,21 +329,29 @@ class Focus:
                 if (flight.receiver, flight.key) == (name, key) and flight.kind in _WRITE_KINDS
             ]
             notes = (
+                "down" if host.node is None else "paused" if host.paused else "",
                 "" if newest or not writes else _WRITE_NOTES.get(writes[-1].fate, ""),
                 f"keeps a hint for {', '.join(hints)}" if hints else "",
-                "" if name in owners else "not an owner",
-                "down" if host.node is None else "paused" if host.paused else "",
+                "" if name in owners or hints else "not a replica",
             )
             note = ", ".join(filter(None, notes))
             yield StepReplica(name, values_of(versions), versions.context, newest, note)
 
-    def _includes(self, versions: Versions, other: Versions) -> bool:
-        """Return whether a replica is at least as new as another one."""
+    def _is_newest(self, versions: Versions, stored: dict[str, Versions]) -> bool:
+        """Return whether a replica is at least as new as all stored ones."""
         if self._world.config.architecture.kind in ("failover", "majority"):
-            return write_stamp_of(versions) >= write_stamp_of(other)
-        return includes_versions(versions, other)
+            return all(write_stamp_of(versions) >= write_stamp_of(v) for v in stored.values())
+        return all(includes_versions(versions, other) for other in stored.values())
 
 
+def _noun(reads: bool) -> str:
+    return "read" if reads else "write"
+
+
+_CLIENT_EFFECTS = {
+    True: "the client stops waiting, and the read fails",
+    False: "the client stops waiting, and can't know the outcome of a write that it has sent",
+}
 _WRITE_KINDS = ("write", "repair", "hint")
 _WRITE_NOTES = {
     "sent": "a write is in flight",

@@ -58,17 +58,21 @@ class Flight(Struct, eq=False):
     """The boot epoch of the node that sent the message to another node."""
     ruled: bool = False
     """Whether an earlier command dropped the message when it arrived."""
+    reply: Flight | None = None
+    """The reply to a client's request, once it has been sent."""
 
     @property
     def label(self) -> str:
         summary = summarize(self.body)
         if owner := getattr(self.body, "hint_for", ""):
             summary += f" for {owner}"
+        if self.kind in ("forward", "result", "reply") and summary:
+            return f"{self.kind}: {summary}"
         return summary if self.kind == "request" and summary else f"{self.kind} {summary}".strip()
 
     @property
     def name(self) -> str:
-        return f"the {self.kind} from {party(self.sender)} to {party(self.receiver)}"
+        return f"the {noun(self.kind)} from {party(self.sender)} to {party(self.receiver)}"
 
     @property
     def shares_connection(self) -> bool:
@@ -86,6 +90,11 @@ class Flight(Struct, eq=False):
             and command.kind in (ANY, self.kind)
             and command.key.encode() in (b"", self.key)
         )
+
+
+def noun(kind: str) -> str:
+    """Return a kind of message as it appears in a sentence."""
+    return {"forward": "forwarded request", "other": "message", ANY: "message"}.get(kind, kind)
 
 
 def party(name: str) -> str:
@@ -160,13 +169,12 @@ class MessageGate:
             raise StepRefusedError("the sender and the receiver must differ")
         for name, verb, own in ((sender, "sends", "request"), (receiver, "receives", "reply")):
             if name == CLIENT and kind not in (ANY, own):
-                raise StepRefusedError(f"the client {verb} only the kind {own}")
+                raise StepRefusedError(f"the client {verb} only messages of the kind {own}")
             if name not in (ANY, CLIENT) and kind == own:
                 raise StepRefusedError(f"only the client {verb} a {own}")
 
     def _add_rule(self, command: StepCommand) -> str:
-        kind = "message" if command.kind == ANY else command.kind
-        wanted = f"{kind} from {party(command.sender)} to {party(command.receiver)}"
+        wanted = f"{noun(command.kind)} from {party(command.sender)} to {party(command.receiver)}"
         wanted += f" for the key {command.key}" if command.key else ""
         if command.verb == "deliver" or command.nth > 1:
             raise StepRefusedError(f"no such {wanted} is waiting" if self.waiting() else NONE_WAITS)
@@ -207,12 +215,14 @@ class MessageGate:
 
     # --- sending ---------------------------------------------------------------------------------
 
-    def ask(self, name: str, request: Request, then: ResponseCallback) -> None:
-        """Send a client request like `World.ask`. The request and its reply pass through the gate."""
+    def ask(self, name: str, request: Request, then: ResponseCallback) -> Flight | None:
+        """Send a client request like `World.ask`. The request and its reply pass through the gate.
+        Return the request's flight, or None if the gate doesn't track it.
+        """
         world, key, closed = self.world, key_of(request), partial(then, None)
         if world.interceptor is None or not world.takes(name):
             world.ask(name, request, then)
-            return
+            return None
 
         def on_response(response: Response) -> None:
             if response is None:
@@ -221,13 +231,14 @@ class MessageGate:
             reply = Flight(
                 name, CLIENT, "reply", response, True, partial(then, response), 0, closed
             )
-            reply.key, reply.followed = key, flight.followed
+            reply.key, reply.followed, flight.reply = key, flight.followed, reply
             self._track(reply)()
 
         send = partial(world.ask, name, request, on_response)
         boot = world.host(name).boots
         flight = Flight(CLIENT, name, "request", request, True, send, boot, closed, key)
         self._track(flight)()
+        return flight
 
     def _track_packet(self, target: Host, boot: int, event: Received, datagram: bool) -> Action:
         sender, body = event.packet.sender, event.packet.body

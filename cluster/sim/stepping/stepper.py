@@ -14,11 +14,11 @@ from cluster.config import MS
 from cluster.facts import Fact, MemberChanged
 from cluster.outbox import format_key
 from cluster.sim.simulator import World
-from cluster.sim.stepping.contents import describe, format_values
+from cluster.sim.stepping.contents import describe, format_state, format_values
 from cluster.sim.stepping.explanation import StepEvents, explain
 from cluster.sim.stepping.focus import Call, Focus, Probe
 from cluster.sim.stepping.gate import Closure, Flight, MessageGate, StepRefusedError
-from cluster.values.faults import DELAY_MS_MAX, FaultOrder
+from cluster.values.faults import DELAY_MS_MAX
 from cluster.values.steps import (
     ANY,
     CLIENT,
@@ -41,8 +41,6 @@ SETTLE_MAX_US: Final = (DELAY_MS_MAX + 1_000) * MS
 """Longest wait for a travelling message. It exceeds the longest delay that a user can inject."""
 PROBE_ROUNDS: Final = 4
 """Number of probe rounds within which a node must probe a given member."""
-_CLAUSES: Final = ("kill", "start", "pause", "resume", "cut", "partition", "isolate", "heal", "add")
-"""The faults whose status message is a clause in the past tense, such as "killed n3"."""
 
 
 class Stepper:
@@ -82,8 +80,10 @@ class Stepper:
         sentence = self._step(action)
         return sentence if self.active else ""
 
-    def inject(self, verb: FaultOrder, fault: Callable[[], str]) -> str:
-        """Inject or heal a fault, and return its status message. In step mode, this is a step."""
+    def inject(self, fault: Callable[[], str]) -> str:
+        """Inject or heal a fault, and return its status message, which is a clause in the past tense
+        such as "killed n3". In step mode, this is a step.
+        """
         if not self.active:
             return fault()
         messages: list[str] = []
@@ -91,7 +91,7 @@ class Stepper:
         def action() -> str:
             messages.append(fault())
             self._world.run(self._world.now + RESET_WAIT_US)
-            return f"changed the cluster ({messages[0]})" if verb not in _CLAUSES else messages[0]
+            return messages[0]
 
         self._step(action)
         return messages[0]
@@ -152,7 +152,7 @@ class Stepper:
             raise StepRefusedError("no such timer is pending")
         timer = timers[command.nth - 1]
         self._world.run(self._world.now + timer.remaining_us)
-        return f'let {timer.remaining_us / 1e6:.2f} s pass for the timer "{timer.label}"'
+        return f"waited {timer.remaining_us / 1e6:.2f} s for the {timer.label}"
 
     def _step(self, action: Callable[[], str]) -> str:
         """Run an action as one step, and return the sentence that explains it. `action` returns a
@@ -178,6 +178,7 @@ class Stepper:
         self._history = [*self._history, *notes, *events.sent][-HISTORY_MAX:]
         ended = (call for call in focus.calls if call.result and call not in finished)
         events.results = [f"{call.label} {call.result}" for call in ended]
+        events.down = {name for name, host in self._world.hosts.items() if host.node is None}
         self._steps += 1
         self._sentence = explain(clause, events, self._describe_no_effect())
         return self._sentence
@@ -224,7 +225,7 @@ class Stepper:
         """Return the clause for a step that changed no disk and sent no followed message."""
         for flight in (flight for flight in self._events.ended if flight.followed):
             if flight.fate == "dropped" and not flight.tcp:
-                return f"{flight.sender} cannot notice the loss of a datagram"
+                return f"{flight.sender} cannot detect the loss of a UDP message"
             if (
                 flight.fate == "delivered"
                 and flight.receiver != CLIENT
@@ -259,7 +260,9 @@ class Stepper:
             and change.claim.state != change.old
         ):
             state = change.claim.state
-            self._events.changes.append((fact.node, f"marked {probe.target} as {state.word}"))
+            self._events.changes.append(
+                (fact.node, f"marked {probe.target} as {format_state(state)}")
+            )
 
     def state(self) -> StepState | None:
         """Return what the step screen shows, or None outside step mode."""
@@ -279,6 +282,8 @@ class Stepper:
                 tuple(focus.timers()),
                 tuple(self.show(flight) for flight in flights if flight not in chosen),
                 tuple(focus.replicas(key, followed)) if key else (),
+                focus.roles(),
+                focus.forecast(key) if key else "",
             )
         return self._state
 

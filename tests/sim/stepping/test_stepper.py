@@ -16,9 +16,11 @@ from cluster.messages import KINDS, Refusal, WriteResponse
 from cluster.node import Node
 from cluster.sim.interactive.commands import Play, Rewind, Setup
 from cluster.sim.interactive.manual_faults import FaultRefusedError
+from cluster.sim.interactive.manual_requests import ManualRequest
 from cluster.sim.interactive.session import WatchedWorld, WatchSession
 from cluster.sim.simulator import START
 from cluster.store.ring import partition_of
+from cluster.values.members import NodeId
 from cluster.values.steps import StepCommand, StepState, StepVerb, parse_step
 from tests.sim.stepping.support import action, play, stepping
 
@@ -67,11 +69,13 @@ def test_dropped_tcp_message_takes_its_connection_with_it() -> None:
         play(simulation, "deliver n4 n3 write #2")
     state = play(simulation, "drop n4 n3 write")
     assert state.sentence == (
-        "You dropped the write from n4 to n3; the n4-n3 connection closed and lost 1 write, which n3 "
-        "and n4 noticed, and n4 sent a write to n1 (a fallback for n3)."
+        "You dropped the write from n4 to n3; the n4-n3 connection closed, which n3 and n4 noticed; "
+        "1 write was lost with it; n4 sent a write to n1 (a fallback for n3)."
     )
     assert ("n4", "n3", "write") not in waiting(state)
     assert on_disk(simulation)["n3"] == ("old",)
+    assert state.roles == {"n4": "coordinator", "n5": "replica", "n3": "replica", "n1": "fallback"}
+    assert state.forecast == 'A read with R=1 through n3 would return "old".'
 
 
 def test_held_message_stays_held_until_its_connection_times_out() -> None:
@@ -113,7 +117,7 @@ def test_read_repair_belongs_to_the_read() -> None:
 
 def test_timer_that_fires_while_a_message_travels_is_reported() -> None:
     state = play(stepping(), "slow n4 100; get n4 cat; deliver")
-    assert 'the timer "n4 asks another replica" fired meanwhile' in state.sentence
+    assert "the slow-read timer on n4 expired meanwhile" in state.sentence
     assert waiting(state) == [("n4", "n5", "read"), ("n4", "n3", "read")]
 
 
@@ -121,11 +125,12 @@ def test_probe_that_loses_every_message_ends_in_a_suspicion() -> None:
     simulation = stepping()
     state = play(simulation, "probe n1 n2; drop n1 n2 ping; fire")
     assert [kind for _, _, kind in waiting(state)] == ["ping-req"] * 3
+    assert [state.roles[name] for name in ("n1", "n2", "n3")] == ["prober", "target", "helper"]
     assert play(simulation, "fire n1").sentence.endswith("n1 marked n2 as suspect.")
     state = play(
         simulation, "back; deliver; deliver * n2 ping; deliver n2 * *; deliver * n1 ping-ack"
     )
-    assert state.progress == "has ended, and n1 considers it alive"
+    assert state.progress == "has ended, and n1 considers n2 alive"
 
 
 @pytest.mark.parametrize(
@@ -259,15 +264,15 @@ class Witness:
                 changed.discard(name)
                 statements += 1
         assert not changed, sentence
-        for match in re.finditer(rf"sent an? ([\w-]+) to {NODES}", sentence):
-            subjects = re.findall(rf"(?:; |, and ){NODES} (?:stored|sent|marked)", sentence[: match.end()])  # fmt: skip
+        for match in re.finditer(rf"(?:sent an?|sent its|returned the|(?=forward)) ?(forward|[\w-]+)(?:ed the request)? to {NODES}", sentence):  # fmt: skip
+            subjects = re.findall(rf"(?:; |, and ){NODES} (?:stored|sent|marked|forwarded the|returned the|looked)", sentence[: match.end()])  # fmt: skip
             receivers = re.findall(r"n\d", re.sub(r"\([^)]*\)", "", match[2]))
             for sender, receiver in product(re.findall(r"n\d", subjects[-1]), receivers):
                 assert any((sender, receiver, k) in self.sent for k in WIRE_NAMES[match[1]]), (
                     sentence
                 )
                 statements += 1
-        if match := re.match(r"You delivered the ([\w-]+) from (n\d) to (n\d)", sentence):
+        if match := re.match(r"You delivered the (forward|[\w-]+)(?:ed request)? from (n\d) to (n\d)", sentence):  # fmt: skip
             name, event = self.inputs[0]
             assert isinstance(event, Received)
             assert (event.packet.sender, name) == (match[2], match[3]), sentence
@@ -306,6 +311,26 @@ def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
     return rng.choice((f"put {node} cat v{state.steps}", f"get {node} cat"))
 
 
+def check_forecast(simulation: WatchedWorld, state: StepState) -> None:
+    """Perform the read that the forecast describes, compare its result, and undo it."""
+    match = re.fullmatch(
+        r'A read (with R=1 )?through .*(n\d) would return "(.*)"\.', state.forecast
+    )
+    if match is not None:
+        node, number = NodeId(match[2]), len(simulation.done) + 1
+        simulation.act(ManualRequest(number, "get", node, b"cat", r=int(bool(match[1]))))
+        requests = [m for m in state_of(simulation).messages if m.kind == "request"]
+        replies = play(simulation, requests[-1].command("deliver").text).messages
+        assert f"reply: {match[3]}" in [m.label for m in replies if m.sender == node]
+        play(simulation, "back; back")
+
+
+def state_of(simulation: WatchedWorld) -> StepState:
+    state = simulation.stepper.state()
+    assert state is not None
+    return state
+
+
 def walk(
     architecture: ArchitectureName, seed: int, steps: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -321,6 +346,7 @@ def walk(
         shown = {r.node: tuple(sorted(r.values)) for r in stepped.replicas if r.values}
         assert not stepped.key or shown == on_disk(simulation)
         if rng.random() < 0.15:
+            check_forecast(simulation, stepped)
             assert (play(simulation, "back"), simulation.world.digest()) == (state, digest), line
     assert statements >= steps // 4
     simulation.act(StepCommand("run"))
@@ -351,3 +377,5 @@ def test_delivering_everything_completes_a_write_and_a_read(architecture: Archit
         while state.messages:
             state = play(simulation, "deliver")
         assert state.progress == result
+        masters = [name for name, role in state.roles.items() if role == "master"]
+        assert masters == ([] if architecture == "masterless" else ["n1"])

@@ -49,6 +49,10 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
         assert state.sentence in text
         assert all(f"{m.sender} → {m.receiver}" in text for m in state.messages)
         assert all(f"│ {replica.node} " in "\n".join(lines) for replica in state.replicas)
+        wide = "\n".join(paint_screen("flow", scene, 120, 36).lines())
+        assert state.forecast in wide
+        leaders = {"master", "coordinator"} & set(state.roles.values())
+        assert all(role in wide and role in text for role in leaders)
         phone = "\n".join(paint_screen("flow", scene, 64, 52).lines())
         for title in ("Sequence", "In flight", "Replicas"):
             assert re.search(f"(?m)^╭ {title}[^╭]{{40,}}?╮$", phone), title

@@ -119,6 +119,8 @@ class DiagramStyle(NamedTuple):
     detailed: bool = False
     """Whether to draw the times and the roles, and to make the rows clickable."""
     ascii: bool = False
+    stepping: bool = False
+    """Whether to always draw the roles, and to put a label beside an arrow that is too short for it."""
 
 
 def paint_diagram(
@@ -130,7 +132,8 @@ def paint_diagram(
     indexes = drawable_row_indexes(diagram, lanes)
     if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
         return len(diagram.rows)
-    with_roles = style.detailed and bool(diagram.roles) and area.height > len(indexes) + 1
+    has_room = style.detailed and area.height > len(indexes) + 1
+    with_roles = bool(diagram.roles) and (has_room or style.stepping)
     columns, gap = _lifeline_columns_and_gap(area, lanes, wide_edges=style.detailed)
     header = area.y + (1 if with_roles else 0)
     if with_roles:
@@ -144,7 +147,7 @@ def paint_diagram(
         row, line = diagram.rows[index], y + height - 1
         dimmed = style.played is not None and index >= style.played
         if row.is_arrow and row.source != row.target:
-            _paint_arrow(frame, area, row, columns, line, label_above=height > 1, dimmed=dimmed, ascii=style.ascii)  # fmt: skip
+            _paint_arrow(frame, area, row, columns, line, label_above=height > 1, dimmed=dimmed, style=style)  # fmt: skip
         else:
             _paint_decision(frame, area, row, columns[row.source], line, dimmed=dimmed)
         if style.detailed:
@@ -253,12 +256,12 @@ def _paint_arrow(
     *,
     label_above: bool,
     dimmed: bool,
-    ascii: bool,  # noqa: A002
+    style: DiagramStyle,
 ) -> None:
     start, end = columns[row.source], columns[row.target]
     rightwards, length = end > start, abs(end - start) - 2
     role = "thread" if dimmed else row.role
-    shaft = ("─" if row.shape == "request" else "." if ascii else "╌") * length
+    shaft = ("─" if row.shape == "request" else "." if style.ascii else "╌") * length
     left = start + 1 if rightwards else end + 2
     frame.text(start, y, "├" if rightwards else "┤", role)
     frame.text(left, y, shaft, role)
@@ -274,6 +277,11 @@ def _paint_arrow(
         return
     # A single word is readable without padding.
     label = next((each for each in row.labels if len(each) + 3 * (" " in each) <= length), "")
+    if not label and style.stepping:
+        label, after = f" {row.labels[-1]} ", max(start, end) + 1
+        x = after if after + len(label) <= area.right else min(start, end) - len(label)
+        frame.text(x, y, label, text_role, bold=bold)
+        return
     if label and len(label) + 2 <= length:
         label = f" {label} "
     frame.text(left + (length - len(label)) // 2, y, label, text_role, bold=bold)

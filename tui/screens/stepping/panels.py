@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import Counter
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
-from cluster.values.steps import CLIENT, StepMessage, StepState
+from cluster.values.steps import CLIENT, MessageKind, StepMessage, StepState
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
@@ -21,6 +22,28 @@ HOW_TO_START: Final = (
     "Press w to write a key, or type :get KEY or :probe n1 n2. "
     "A read or a write goes through the selected node, if it is running."
 )
+_PURPOSES: Final[dict[MessageKind, str]] = {
+    "request": "The client asks {to} to run this operation.",
+    "reply": "{by} reports the outcome to the client.",
+    "forward": "{by} passes the request on to {to}.",
+    "result": "{by} returns the outcome of a forwarded request.",
+    "write": "{by} asks {to} to store this version.",
+    "ack": "{by} reports whether it stored the write.",
+    "read": "{by} asks {to} for its version of the key.",
+    "value": "{by} returns its version of the key.",
+    "repair": "A read found {to} stale, so {by} sends it this version.",
+    "hint": "{by} hands over a write that it kept for {to}.",
+    "ping": "{by} checks whether {to} is alive.",
+    "ping-ack": "{by} reports that the probed node is alive.",
+    "ping-req": "{by} asks {to} to ping a node on its behalf.",
+    "nack": "{by} reports that its own ping got no ack either.",
+    "heartbeat": "{by} asserts that it is still the master.",
+    "heartbeat-ack": "{by} responds to the master's heartbeat.",
+    "vote-request": "{by} asks {to} for its vote.",
+    "vote": "{by} grants or denies its vote.",
+    "gossip": "{by} spreads membership changes.",
+    "other": "This message belongs to background work.",
+}
 
 
 class _Row(NamedTuple):
@@ -71,7 +94,8 @@ def paint_choices(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None
         bg = "selected.bg" if selected else ""
         frame.text(area.x - 1, y, SETS[scene.glyphs].here * selected, "title", bg=bg)
         frame.text(area.x, y, " " * (area.width + 1), bg=bg)
-        text = fit(row.text, area.width - len(row.suffix) - bool(row.suffix))
+        room = area.width - len(row.suffix) - bool(row.suffix)
+        text = fit(row.text if len(row.text) <= room else row.text.replace("  ", " ", 1), room)
         frame.text(area.x, y, text, "title" if selected else row.role, bg=bg, bold=selected)
         frame.right(area.right, y, row.suffix, "warn" if row.suffix.isalpha() else "muted", bg=bg)
         if row.choice is not None:
@@ -84,30 +108,39 @@ def paint_selected(frame: Frame, steps: StepView, box: Box) -> None:
     if isinstance(choice, StepMessage):
         transport = "over TCP" if choice.tcp else "over UDP"
         area = paint_panel(frame, box, "Message", subtitle=f"{choice.kind}, {transport}")
-        details = (("from, to", f"{choice.sender} → {choice.receiver}"), *choice.details)
-        details, text = details[len(details) > area.height :], _transport_rule(choice)
+        purpose = _PURPOSES[choice.kind].format(by=choice.sender, to=choice.receiver)
+        details, texts = choice.details, [purpose, _transport_rule(choice)]
+        if choice.behind:
+            texts.reverse()
     elif choice is not None:
-        area = paint_panel(frame, box, "Timer", subtitle=f"on {choice.node}")
-        text = (
-            f"Enter lets {choice.remaining_us / 1e6:.2f} s pass, until {choice.label}. "
-            "Earlier timers fire too, and the listed messages keep waiting."
-        )
+        area = paint_panel(frame, box, "Timer", subtitle=choice.label)
+        texts = [
+            f"In {choice.remaining_us / 1e6:.2f} s, {choice.effect}.",
+            "Enter advances time to that moment.",
+            "Earlier timers fire too, and the listed messages keep waiting.",
+        ]
     else:
         area = paint_panel(frame, box, "Message")
-        text = "No message is waiting."
-    for y, (name, value) in enumerate(details[: area.height], area.y):
+        texts = ["No message is waiting."]
+    rows: list[tuple[str, str]] = []
+    for name, value in details:
+        lines = wrap(value, max(10, area.width - 10), max_lines=3)
+        rows += zip_longest([name], lines, fillvalue="")
+    for y, (name, value) in enumerate(rows[: area.height], area.y):
         frame.text(area.x, y, name, "muted")
         frame.text(area.x + 10, y, fit(value, area.width - 10))
-    lines, room = wrap(text, max(10, area.width)), area.height - len(details)
-    if len(lines) <= room or not details:
-        top = area.y + len(details) + (bool(details) and len(lines) < room)
-        for y, line in enumerate(lines[:room], top):
-            frame.text(area.x, y, line, "muted")
+    paragraphs = [wrap(text, max(10, area.width)) for text in texts]
+    y = area.y + len(rows) + (0 < len(rows) < area.height - sum(map(len, paragraphs)))
+    for lines, role in zip(paragraphs, ("", "muted", "muted"), strict=False):
+        if y + len(lines) <= area.bottom:
+            for line in lines:
+                frame.text(area.x, y, line, role)
+                y += 1
 
 
 def _transport_rule(message: StepMessage) -> str:
     if message.behind:
-        return f"TCP keeps it behind: {message.behind}"
+        return f'TCP delivers in order, so it waits behind "{message.behind}".'
     if CLIENT in (message.sender, message.receiver):
         return "Dropping it closes the client's connection."
     if message.tcp:
@@ -115,8 +148,15 @@ def _transport_rule(message: StepMessage) -> str:
     return "Neither node notices if it is dropped."
 
 
+def replica_rows(state: StepState, box: Box) -> int:
+    """Return the height of the Replicas panel at the bottom of `box`."""
+    rows, limit = len(state.replicas) + 2, box.height // 2
+    with_forecast = rows + len(wrap(state.forecast, max(10, box.width - 4))) * bool(state.forecast)
+    return (with_forecast if with_forecast <= limit else min(rows, limit)) * bool(state.replicas)
+
+
 def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> None:
-    """Draw what each replica has on disk. A narrow panel omits the versions first."""
+    """Draw what each replica has on disk, and what a read would do. A narrow panel omits the versions."""
     replicas, glyphs = state.replicas, SETS[scene.glyphs]
     newest = sum(replica.newest for replica in replicas)
     verb = "has" if newest == 1 else "have"
@@ -145,3 +185,7 @@ def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> No
             note = replica.note
         text = fit(f"{mark} {note}" if stored else note, area.right - note_x)
         frame.text(note_x, y, text, "good" if replica.newest else "warn")
+    lines = wrap(state.forecast, max(10, area.width))
+    if len(replicas) + len(lines) <= area.height:
+        for y, line in enumerate(lines, area.bottom - len(lines)):
+            frame.text(area.x, y, line)

@@ -12,7 +12,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_tab_row, paint_timeline_and_footer
 from tui.screens.chrome.verdict_bar import ROW
 from tui.screens.panels.wrapping import wrap
-from tui.screens.stepping.panels import paint_choices, paint_replicas, paint_selected
+from tui.screens.stepping.panels import paint_choices, paint_replicas, paint_selected, replica_rows
 from tui.screens.stepping.sequence import paint_sequence
 from tui.view.stepping import StepView
 
@@ -47,13 +47,12 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> None:
     box, width = _paint_sentence(frame, body, steps.state, titled=True), body.width
     side = _SIDE_COLUMNS[width >= _WIDE]
-    replica_rows = min(len(steps.state.replicas) + 2, box.height // 2) * bool(steps.state.replicas)
     if body.height >= _TALL:
-        box, replicas = box.split_bottom(replica_rows)
+        box, replicas = box.split_bottom(replica_rows(steps.state, box))
         left, right = box.split_left(width - side)
     else:
         left, right = box.split_left(width - side)
-        left, replicas = left.split_bottom(replica_rows)
+        left, replicas = left.split_bottom(replica_rows(steps.state, left))
     paint_sequence(frame, scene, steps, left)
     paint_replicas(frame, scene, steps.state, replicas)
     choices, selected = right.split_bottom(min(12, right.height // 2))
@@ -67,8 +66,7 @@ def _is_portrait(box: Box) -> bool:
 
 def _paint_column(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     """Draw the sequence if it fits, and below it the choices and the replicas."""
-    replica_rows = min(len(steps.state.replicas) + 2, box.height // 2) * bool(steps.state.replicas)
-    choices, replicas = box.split_bottom(replica_rows)
+    choices, replicas = box.split_bottom(replica_rows(steps.state, box))
     if choices.height >= _SEQUENCE_ROWS_MIN + _CHOICE_ROWS:
         sequence, choices = choices.split_bottom(_CHOICE_ROWS)
         paint_sequence(frame, scene, steps, sequence)

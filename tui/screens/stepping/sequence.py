@@ -19,6 +19,8 @@ from tui.view.stepping import StepView
 _NO_FACT: Final = Fact(NOBODY, 0, 0, 0, 0, MessageSent(0, NOBODY, "", 0, "", NOBODY))
 """The fact of every row. A diagram reads facts only for its times, which step mode doesn't show."""
 _ROLES: Final = {"delivered": "accent", "dropped": "bad", "lost": "bad"}
+_ROLE_COLUMNS: Final = 10
+"""Columns per lifeline from which each node's role fits above it."""
 
 
 def _lane_name(name: str) -> NodeId:
@@ -35,7 +37,7 @@ def _row(entry: StepMessage | StepNote) -> SequenceRow:
         "reply" if entry.kind in RESPONSE_KINDS else "request",
         _lane_name(entry.sender),
         _lane_name(entry.receiver),
-        (entry.label + fate, entry.kind + fate, entry.kind, entry.kind[:3]),
+        (entry.label + fate, entry.kind + fate, entry.kind),
         _ROLES.get(entry.fate, "warn"),
         "",
         (),
@@ -44,12 +46,14 @@ def _row(entry: StepMessage | StepNote) -> SequenceRow:
     )
 
 
-def _lanes(scene: Scene, rows: list[SequenceRow], width: int) -> list[Lane]:
-    """Return the lifelines that fit. The selected node and the latest participants come first, and
-    the other nodes are added only if they leave room for the labels.
+def _lanes(
+    scene: Scene, rows: list[SequenceRow], roles: dict[NodeId, str], width: int
+) -> list[Lane]:
+    """Return the lifelines that fit. The selected node, the latest participants and the nodes with a
+    role come first. The other nodes are added only if they leave room for the labels.
     """
     recent = (name for row in reversed(rows) for name in (row.source, row.target))
-    wanted = dict.fromkeys([*filter(None, [scene.selected]), *recent])
+    wanted = dict.fromkeys([*filter(None, [scene.selected]), *recent, *roles])
     if len(wanted.keys() | scene.view.nodes.keys()) <= (width - 5) // LANE_GAP_MIN + 1:
         wanted |= dict.fromkeys(scene.view.nodes)
     names = list(wanted)[: max(1, (width - 5) // (LANE_GAP_MIN - 2) + 1)]
@@ -63,6 +67,16 @@ def _lanes(scene: Scene, rows: list[SequenceRow], width: int) -> list[Lane]:
 
 def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
+    rows = [_row(entry) for entry in state.history]
+    roles = {NodeId(name): role for name, role in state.roles.items()}
+    lanes = _lanes(scene, rows, roles, box.width - 4)
+    legend = [[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]]
+    has_roles = box.width >= _ROLE_COLUMNS * len(lanes)
+    if not has_roles:
+        leaders = (
+            (n, role) for n, role in state.roles.items() if role in ("coordinator", "master")
+        )
+        legend += [[(f"{role} ", "muted"), (name, "title")] for name, role in leaders]
     area = paint_panel(
         frame,
         box,
@@ -70,12 +84,15 @@ def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> Non
         subtitle=f"N={rule.n} R={rule.r} W={rule.w}" if rule is not None and state.key else "",
         status=[f"{scene.selected} selected"] if scene.selected else (),
         status_role="accent",
-        legend=[[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]],
+        legend=legend,
     )
-    rows = [_row(entry) for entry in state.history]
-    diagram = SequenceDiagram(tuple(rows), {}, frozenset())
+    diagram = SequenceDiagram(tuple(rows), roles if has_roles else {}, frozenset())
     chosen = next((i for i, entry in enumerate(state.history) if entry == steps.choice), None)
     last = len(rows) - 1
-    focus = chosen if chosen is not None and chosen <= last - area.height + 1 else last
-    style = DiagramStyle(focus, chosen, ascii=scene.glyphs == "ascii")
-    paint_diagram(frame, area, diagram, _lanes(scene, rows, area.width), style)
+    focus = (
+        chosen
+        if chosen is not None and chosen <= last - area.height + 1 + bool(diagram.roles)
+        else last
+    )
+    style = DiagramStyle(focus, chosen, ascii=scene.glyphs == "ascii", stepping=True)
+    paint_diagram(frame, area, diagram, lanes, style)
