@@ -112,7 +112,7 @@ def paint_lesson(
             paint_recovery_panel(frame, quiet, recovery)
         ring, column = body.split_left(min(2 * body.height + 4, body.width * 49 // 100))
         panel, card = column.split_top(rows)
-        paint_cluster_panel(frame, quiet, ring)
+        _paint_ring(frame, quiet, ring, picture.view)
         _paint_step_panel(frame, quiet, panel, picture)
     else:
         rows = _CARD_ROWS + (body.height >= 24)
@@ -164,8 +164,12 @@ def paint_step_diagram(frame: Frame, scene: Scene, box: Box, picture: StepDiagra
     else:
         ring, panel = box.split_bottom(panel_rows(scene, picture.view))
     if ring.height >= 9:
-        paint_cluster_panel(frame, scene, ring)
+        _paint_ring(frame, scene, ring, picture.view)
     _paint_step_panel(frame, scene, panel if ring.height >= 9 else box, picture)
+
+
+def _paint_ring(frame: Frame, scene: Scene, box: Box, view: Diagram) -> None:
+    paint_cluster_panel(frame, replace(scene, compared_key=view.options.get("beside", "")), box)
 
 
 def _paint_step_panel(frame: Frame, scene: Scene, box: Box, picture: StepDiagram) -> None:

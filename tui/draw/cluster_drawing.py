@@ -87,6 +87,7 @@ class ClusterDiagram(NamedTuple):
     """The parts into which the band is cut, in clockwise order."""
     glyphs: GlyphSet = "braille"
     colour: bool = True
+    second_pin: RingMarker | None = None
 
 
 @lru_cache(maxsize=16)
@@ -118,8 +119,9 @@ class _ClusterPainter:
         self._paint_split_dividers()
         unnamed = self._paint_nodes()
         self._paint_shares()
-        if self.drawing.pin is not None and self.drawing.arcs:
-            self._paint_ring_marker(self.drawing.pin)
+        for pin in (self.drawing.pin, self.drawing.second_pin):
+            if pin is not None and self.drawing.arcs:
+                self._paint_ring_marker(pin)
         self._paint_range_names()
         self._paint_arrows()
         self._paint_links()

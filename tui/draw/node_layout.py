@@ -125,7 +125,19 @@ def circle_layout(area: LayoutArea, label_width: int) -> tuple[Box, ...] | None:
     if count <= _TALL_NODES_MAX and area.radius >= 58:
         sizes.insert(0, (max(15, label_width + 4), LARGE_ROWS))
     layouts = (_place_boxes_on_circle(area, turns, width, height) for width, height in sizes)
-    return next((boxes for boxes in layouts if boxes is not None), None)
+    return next((_separate(area, boxes) for boxes in layouts if boxes is not None), None)
+
+
+def _separate(area: LayoutArea, boxes: tuple[Box, ...]) -> tuple[Box, ...]:
+    """Move each one-row box that touches a neighbour by one column, if there is room."""
+    placed, roomy = list(boxes), area._replace(radius=area.radius + DOTS_X)
+    for index, box in enumerate(boxes):
+        others = placed[:index] + placed[index + 1 :]
+        if box.height == 1 and overlaps(box, others, 1):
+            moves = (box._replace(x=box.x + dx) for dx in (1, -1))
+            free = (b for b in moves if not overlaps(b, (*others, *split_dividers(area)), 1))
+            placed[index] = next(filter(roomy.contains, free), box)
+    return tuple(placed)
 
 
 def _place_boxes_on_circle(

@@ -4,24 +4,28 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from functools import partial
+from itertools import combinations
 
 import pytest
 
 from cluster.config import SECOND, RingConfig
 from cluster.store.ring import build_ring, partition_of, score_percent
 from cluster.values.members import NodeId
-from talk.deck.model import line_text
+from talk.deck.model import Diagram, line_text
 from talk.learn.backends import SimulatedLessonBackend
 from talk.learn.card import paginate
 from talk.learn.card_text import card_sections, outcome_paragraphs
 from talk.learn.check import has_passed, report_lines, run_lesson
 from talk.learn.lesson import Lesson, manual_page_name, open_lessons, read_lesson
 from talk.learn.live import LiveLessonBackend
+from talk.learn.screen import StepDiagram, paint_step_diagram
 from talk.learn.session import LessonSession
 from talk.learn.state import LessonState, StepOutcome
+from talk.pictures.slide import DiagramData
 from tests.talk.learn.support import short_lesson
 from tui.cli.manual_pages import page_files
 from tui.draw.frame import Frame
+from tui.draw.node_layout import overlaps
 from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
@@ -178,3 +182,11 @@ async def test_narrow_ring_explains_its_worst_colour_when_two_replicas_are_dead(
     view, frame = sessions[-1].performance.view, Frame(36, 11)
     paint_cluster_panel(frame, Scene(view, view.at), Box(0, 0, 36, 11))
     assert "1 or none up" in frame.lines()[-1]
+    nodes = [Box(hit.x, hit.y, hit.width, 1) for hit in frame.hits if hit.target in view.nodes]
+    assert len(nodes) == 5
+    assert not any(overlaps(a, [b], 1) for a, b in combinations(nodes, 2)), "two labels touch"
+    ring = Diagram("ring", options={"key": "cap", "beside": "cat", "panel": "address"})
+    frame, picture = Frame(80, 11), StepDiagram(ring, {}, DiagramData())
+    paint_step_diagram(frame, Scene(view, view.at, followed_key="cap"), Box(0, 0, 80, 11), picture)
+    inside = "".join(line[:36] for line in frame.lines()[1:-1])
+    assert ("cat" in inside, "cap" in inside) == (True, True)

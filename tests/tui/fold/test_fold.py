@@ -311,6 +311,21 @@ def test_disagreement_ends_when_the_last_node_learns_of_the_change() -> None:
     assert news[member_status_text(N4, MemberState.DEAD)] == 122_000
 
 
+def test_disagreement_has_the_same_times_if_the_facts_arrive_out_of_order() -> None:
+    facts = [each for each in story() if each.at <= END]
+    deaths = [
+        index
+        for index, each in enumerate(facts)
+        if isinstance(change := each.payload, MemberChanged)
+        and (change.claim.name, change.claim.state) == (N4, MemberState.DEAD)
+    ]
+    reports = [facts[index] for index in deaths]
+    facts = [each for index, each in enumerate(facts) if index not in deaths]
+    facts[deaths[0] : deaths[0]] = reversed(reports)
+    news = {d.text: d.ended - d.began for d in fold(ClusterView(), facts).disagreements}
+    assert news[member_status_text(N4, MemberState.DEAD)] == 122_000
+
+
 @pytest.mark.wording
 def test_marks_label_the_stages_of_a_failure() -> None:
     labels = [mark.label for mark in view_at(END).marks]

@@ -14,7 +14,7 @@ from tui.screens.panels.matrix_tiles import node_labels
 from tui.screens.panels.parts import visible_names
 from tui.status.state.agreement import agreement
 from tui.status.state.system import engine_info, reports
-from tui.view.format import age, counted, duration
+from tui.view.format import age, counted, duration, latency
 from tui.view.model import Disagreement, NodeView
 from tui.view.series import bucket_points, fill_gaps, longest_report_gap
 from tui.view.text_width import text_width
@@ -152,7 +152,7 @@ def _duration_text(scene: Scene, us: int) -> str:
     engine = engine_info(scene.view)
     if engine is not None and us < engine.every_us:
         return f"< {duration(engine.every_us)}"
-    return duration(us, minutes=False)
+    return latency(us) if us < 1_000_000 else duration(us, minutes=False)
 
 
 def _disagreement_summary(period: Disagreement, width: int) -> str:

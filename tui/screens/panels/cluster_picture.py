@@ -52,6 +52,7 @@ from tui.status.state.placement import (
     Location,
     RingHealth,
     RingMove,
+    locate_key,
     master_ranges,
     partitions_by_node,
     recent_move,
@@ -204,6 +205,8 @@ def paint_picture(
         glyphs=scene.glyphs,
         colour=scene.colour,
     )
+    if ring and scene.compared_key and (other := locate_key(scene.view, ring, scene.compared_key)):
+        drawing = drawing._replace(second_pin=_pin(ring, other, box))
     picture = draw_cluster(drawing, box.width, box.height)
     frame.paste(picture, box.x, box.y)
     for hit in picture.hits:
