@@ -27,6 +27,7 @@ from talk.learn.lesson import Lesson, open_lessons
 from talk.pictures.animations import AnimationPlayer, Film
 from talk.site.manual import build_manual, with_site_links
 from talk.site.output import NO_JEKYLL
+from talk.site.page_app import UNSUPPORTED
 from talk.site.runtime import pack_runtime
 from talk.site.vendor import (
     Files,
@@ -157,6 +158,7 @@ def _pictures() -> Files:
         view = fold(view, session.handle_command(Play(link.shown_from, 3_600 * SECOND)).facts)
     line = TimelineStatus(START, link.shown_from, live=True, following=True)
     scene = Scene(view, line.end, source="sim", line=line, exported=True, simulated_nodes=True)
+    scene = replace(scene, unsupported=UNSUPPORTED)
     return {
         name: frame_to_svg(paint_screen("home", scene, *size)).encode()
         for name, size in PICTURES.items()

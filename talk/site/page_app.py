@@ -24,6 +24,7 @@ NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "suspend": "Suspending needs a real process. Press space to pause the simulation.",
     "quit": "To quit, close this tab. Shift+Tab moves the focus out of the dashboard.",
 }
+UNSUPPORTED: Final = frozenset(NEEDS_A_TERMINAL)
 
 
 class PageStatus(Struct, frozen=True):
@@ -53,7 +54,7 @@ class PageApp(MasterlessApp):
         self.driver_class = driver
 
     def scene(self, now: int) -> Scene:
-        return replace(super().scene(now), unsupported=frozenset(NEEDS_A_TERMINAL))
+        return replace(super().scene(now), unsupported=UNSUPPORTED)
 
     def do(self, action: Action) -> None:
         if action in NEEDS_A_TERMINAL:

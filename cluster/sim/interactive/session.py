@@ -152,6 +152,7 @@ class WatchedWorld:
         """
         self._sample_every = max(1, command.sample_every)
         world, began = self.world, perf_counter_ns()
+        world.marks.clear()  # Only `sim --check` compares them, and they would grow without end.
         while world.now < command.until:
             if len(self.facts) >= FACTS_MAX or self.stepper.active:
                 return False

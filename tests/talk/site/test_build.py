@@ -189,7 +189,12 @@ def test_truncated_bytecode_is_compiled_again(
 
 def test_the_loading_pictures_show_the_start_of_a_simulation() -> None:
     start = clock(Scene(ClusterView(), START), START, 0).encode()
-    assert all(b"SIMULATED" in each and start in each for each in build._pictures().values())
+    for picture in build._pictures().values():
+        assert (b"SIMULATED" in picture, start in picture, b"quit" in picture) == (
+            True,
+            True,
+            False,
+        )
 
 
 @pytest.mark.slow
