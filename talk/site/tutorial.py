@@ -72,8 +72,10 @@ class PageTutorial(PageApp, TutorialApp):
         key, label = prompt = next_key_prompt(state, session.activity_text, typed, scene.selected)
         if key and not typed and self._page < self._pages - 1:
             prompt = ("enter", label := "Read on.")
-        elif not key or state.next_action == "choose":  # Only the reader makes a prediction.
+        elif not key:
             label = ""
+        elif state.next_action == "choose":  # Only the reader makes a prediction.
+            prompt, label = (key, "Choose your answer on the card below."), ""
         elif key == "w":
             label = f"Type the command :{control_for_action(state.step.action).command}"
         return replace(
