@@ -93,7 +93,7 @@ def summarize(body: object) -> str:
 def describe(body: object) -> tuple[tuple[str, str], ...]:
     """Return the fields of a message that matter to a reader, as (name, value)."""
     body = getattr(body, "request", getattr(body, "response", body))
-    versions, is_write = getattr(body, "versions", None), isinstance(body, m.WriteResponse)
+    versions, outcome = getattr(body, "versions", None), getattr(body, "outcome", "")
     fields = {
         "key": format_key(key_of(body)),
         "value": format_values(versions) if versions else format_key(getattr(body, "value", b"")),
@@ -102,8 +102,8 @@ def describe(body: object) -> tuple[tuple[str, str], ...]:
         "term": str(getattr(body, "term", "")),
         "round": str(getattr(body, "round", "")),
         "probe of": getattr(body, "target", ""),
-        "outcome": ("ok" if body.outcome == "ok" else "unknown") if is_write else "",
-        "acks from" if is_write else "read from": ", ".join(getattr(body, "replicas", ())),
+        "outcome": {"maybe written": "unknown"}.get(outcome, outcome),
+        "acks from" if outcome else "read from": ", ".join(getattr(body, "replicas", ())),
         "error": getattr(body, "refused", "") or getattr(body, "detail", ""),
     }
     if isinstance(body, m.PutRequest):

@@ -301,7 +301,9 @@ class Focus:
                         f"{name} has no value, so a read through {name} would ask the other nodes."
                     )
                 return f"A read with R=1 through {name} would return {result}."
-        return "" if architecture == "masterless" else "No master can serve a read at the moment."
+        if architecture in ("failover", "majority"):
+            return "No master can serve a read. Leave step mode to let a node take over."
+        return "" if architecture == "masterless" else "No master can serve a read."
 
     def _nodes(self) -> list[Node]:
         return [host.node for host in self._world.hosts.values() if host.node is not None]
