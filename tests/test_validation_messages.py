@@ -13,7 +13,7 @@ from cluster.values.pipelines import FlowName
 
 
 class Order(Struct):
-    """Values with limits."""
+    """A sample request body whose fields have validation constraints."""
 
     share: Annotated[float, Meta(ge=0, le=1)] = 0
     names: list[FlowName] = []

@@ -20,7 +20,9 @@ LATE = 3_000
 
 
 def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int = LATE) -> list[int]:
-    """Feed one fact per second, and return the offsets that are reported."""
+    """Pass one timestamp per second from a node whose clock is `ahead` microseconds fast, and
+    return the clock offsets that the estimator reports.
+    """
     moments = range(began, began + lasting_s * SECOND, SECOND)
     found = [clocks.update_offset(N1, at + ahead, at + late) for at in moments]
     return [news for news in found if news is not None]
@@ -63,7 +65,7 @@ def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:
 
 
 def test_every_fact_type_with_a_timestamp_is_shifted() -> None:
-    """The test finds the timestamp fields of each fact type by their names."""
+    """Find the timestamp fields of each event type by their field names."""
     moments = ("at", "since", "last_contact", "deadline", "started_at", "oldest_at")
     for payload in EVERY:
         named = {f.name for f in inspected(payload) if f.name in moments}

@@ -101,8 +101,8 @@ BAD: list[tuple[str, bytes, int]] = [
     ("no parameter", http("GET", "/kv/a?r"), 400),
     ("parameter on health", http("GET", "/healthz?x=1"), 400),
     ("bad context", http("PUT", "/kv/a", b"x", X_Masterless_Context="!!"), 400),
-    # If the node accepted an actor with an empty name, the acknowledged value couldn't be decoded
-    # later.
+    # This version vector has an entry with an empty writer name. If the node accepted it, the
+    # acknowledged value couldn't be decoded later.
     ("context of nobody", http("PUT", "/kv/a", b"x", X_Masterless_Context="gaAB"), 400),
     ("context of junk", http("PUT", "/kv/a", b"x", X_Masterless_Context="AAAA"), 400),
     (

@@ -1,4 +1,4 @@
-"""Tests of the WebSocket fact feed, mostly with a third-party client."""
+"""Tests of the WebSocket feed of a node's events (facts), mostly with a third-party client."""
 
 from __future__ import annotations
 

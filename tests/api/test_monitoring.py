@@ -21,7 +21,9 @@ N1, N3 = NodeId("n1"), NodeId("n3")
 
 
 def watched() -> tuple[World, FakeNode]:
-    """Return a cluster that has served requests and lost a node, and a fake for its first node."""
+    """Return a simulated cluster that has served requests and lost a node, and a `FakeNode` that
+    forwards requests to n1.
+    """
     world = World(4)
     world.until(world.agreed, 10, "a ring")
     for i in range(40):

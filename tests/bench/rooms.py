@@ -27,7 +27,9 @@ async def settled(on: Stage) -> None:
 
 
 async def play_for(players: Players, seconds: float) -> None:
-    """Run the players for a fixed time, and report the rate of acknowledged answers."""
+    """Let the quiz clients run for a fixed time, and print the rate of acknowledged quiz
+    answers.
+    """
     loop = asyncio.get_running_loop()
     answered, began = players.answered, loop.time()
     await asyncio.sleep(seconds)

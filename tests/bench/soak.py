@@ -84,7 +84,9 @@ KEYS_PER_S: Final = 1.0
 TOLD_EVERY_S: Final = 60.0
 WHOLE_WITHIN_S: Final = 300.0
 SETTLED_WITHIN_S: Final = 300.0
-"""Both timeouts only stop a run that hangs, so they are long enough for a busy machine."""
+"""This timeout and `WHOLE_WITHIN_S` exist only to stop a run that hangs, so they are long enough
+for a busy machine.
+"""
 READS: Final = 60
 """Maximum number of attempts to read a key that is still unavailable, at one attempt per second."""
 AT_ONCE: Final = 16
@@ -454,7 +456,8 @@ def main() -> int:
     args = parser.parse_args()
     if not args.loopback and (os.geteuid() != 0 or not which("ip") or not which("nft")):
         parser.error("this needs root, ip (iproute2) and nft (nftables)")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # Clean up after this signal too.
+    # Treat SIGTERM like Ctrl-C, so that the cleanup code runs.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     print(f"seed {args.seed}, {args.nodes} nodes, {args.lasting_s:g} s", flush=True)
     with ExitStack() as ending:
         data = Path(ending.enter_context(TemporaryDirectory(prefix="soak-")))

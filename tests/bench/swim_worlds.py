@@ -230,7 +230,7 @@ class Accusations(Struct, frozen=True):
 
     all: int
     healthy: int
-    """Number of those declarations that unstressed observers made."""
+    """The number of times that an unstressed observer declared an unstressed member dead."""
     sent: int
     """Number of datagrams that the whole cluster sent."""
 
@@ -295,7 +295,8 @@ def serf_share(members: int, seconds: float, config: MembershipConfig) -> float:
 
 
 STARVED: Final = Stress(64, 8, 16_384 * MS, 1 * MS, 180)
-"""A stress in which members are reachable for less than a round trip, and cut off for longer than a
-fixed suspicion timeout. All updates that they receive are therefore stale. The paper's grid
-includes this case (pauses of 128 ms to 32.768 s, at intervals of 1 ms to 16.384 s)†.
+"""A fault in which members are reachable for less than a round trip at a time, and are cut off for
+longer than a fixed suspicion timeout. All updates that they receive are therefore stale. The
+experiments in the Lifeguard paper include this case (pauses of 128 ms to 32.768 s, at intervals of
+1 ms to 16.384 s; these ranges weren't checked against the original paper).
 """

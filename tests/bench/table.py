@@ -38,7 +38,7 @@ class Row(Struct, frozen=True):
     key: str
     what: str
     ours: Figure
-    """The figure to report. If `theirs` is set, this figure is divided by it."""
+    """The measurement of masterless. If `theirs` is set, the table shows `ours / theirs`."""
     goal: float
     more: bool = False
     """Whether the goal is a minimum instead of a maximum."""

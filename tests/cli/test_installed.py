@@ -94,7 +94,7 @@ def wheel(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="module")
 def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the scripts of an environment that has only the wheel and its dependencies."""
+    """Return the `bin` directory of an environment that has only the wheel and its dependencies."""
     return install(sys.executable, wheel, tmp_path_factory.mktemp("environment"))
 
 
@@ -170,7 +170,9 @@ def test_every_installed_command_runs(command: str, installed: Path, tmp_path: P
 
 
 def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path: Path) -> None:
-    """Cover the imports that a command reaches only later, such as those inside functions."""
+    """Import every external module that the wheel uses, including those imported inside
+    functions.
+    """
     modules: set[str] = set()
     with zipfile.ZipFile(wheel) as archive:
         for name in archive.namelist():

@@ -74,7 +74,9 @@ except KeyboardInterrupt:
 
 
 def test_ctrl_c_is_not_lost_during_type_inspection() -> None:
-    """While msgspec inspects a type, it treats any exception as a missing attribute."""
+    """msgspec could swallow a KeyboardInterrupt, because it treats any exception during type
+    inspection as a missing attribute.
+    """
     command = [sys.executable, "-c", INTERRUPTED_WHILE_MSGSPEC_ASKS]
     ran = subprocess.run(command, capture_output=True, text=True, timeout=15, check=False, cwd=ROOT)
     assert ran.stdout == "interrupted\n", ran.stderr

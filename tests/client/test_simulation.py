@@ -144,7 +144,9 @@ def test_two_nodes_become_ready_and_survive_a_pause(architecture: ArchitectureNa
     simulation = Simulation(2, architecture=architecture)
     simulation.client().put("k", b"v")
     simulation.pause("n2")
-    simulation.run(4)  # Long enough for a fixed master to remove its only worker.
+    # Wait long enough for an architecture with a fixed master to remove the paused node, which is
+    # its only worker.
+    simulation.run(4)
     simulation.resume("n2")
     simulation.wait_until_ready()
     assert simulation.client().get("k").value == b"v"

@@ -21,7 +21,8 @@ RETIRABLE = (
 )  # fmt: skip
 NEVER_RETIRED = ("tui.sources.live", "tui.sources.simulated", "tui.draw.frame")
 
-# The shim treats callers inside this project differently, so use a function that belongs to no module.
+# The compatibility layer treats callers inside this project differently from external programs. To
+# act as an external program, use a function that belongs to no module.
 _get_from_outside = eval("lambda owner, name: getattr(owner, name)", {})
 
 
@@ -35,7 +36,9 @@ def old(place: str) -> Any:
 
 
 def retired() -> set[str]:
-    """Return the names in `retired.txt`, without those that may not be retired."""
+    """Return the names that `retired.txt` lists as removed, except those that must stay
+    supported.
+    """
     file = HERE / "retired.txt"
     lines = file.read_text("utf-8").splitlines() if file.exists() else []
     places = (line.split()[0] for line in lines if line.strip())
@@ -48,7 +51,9 @@ def retired() -> set[str]:
 
 
 def _accepts_keywords(callee: Any, positional: int, keywords: list[str]) -> bool:
-    """Return whether a wrapper accepts the keywords. An invalid keyword keeps the body from running."""
+    """Return whether a wrapper function accepts these keyword arguments. The call adds an invalid
+    keyword, so that it fails before the function's body runs.
+    """
     try:
         callee(*[None] * positional, **dict.fromkeys(keywords), invalid_keyword=None)
     except TypeError as error:

@@ -128,7 +128,9 @@ def test_majority_data_keeps_its_values_and_etags(release: Path, tmp_path: Path)
 
 @each_release_with("disks-secret.tar.gz")
 def test_data_of_a_cluster_with_a_secret_is_served(release: Path, tmp_path: Path) -> None:
-    """n5 was down while `late/*` was written and `gone/*` was deleted."""
+    """In the saved data, n5 was down while the keys `late/*` were written and the keys `gone/*`
+    were deleted.
+    """
     data = unpack(release / "disks-secret.tar.gz", tmp_path)
     nodes: list[Node] = []
 

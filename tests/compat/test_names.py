@@ -27,7 +27,7 @@ def test_every_name_can_be_used_as_before(release: Path) -> None:
 
 @each_release_with("manual_names.txt")
 def test_every_name_in_the_manual_can_be_used_as_before(release: Path) -> None:
-    """The list also has the members of the documented types that the API returns."""
+    """`manual_names.txt` also lists the members of the documented types that the API returns."""
     found = list(problems(release / "manual_names.txt"))
     assert not found, "\n".join(found)
 

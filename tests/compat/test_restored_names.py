@@ -1,5 +1,7 @@
-"""Tests that restored names behave as in earlier releases, with one sample of each kind of table
-row and of each adapter.
+"""Tests that the Python names of earlier releases, which `cluster.compat` provides, behave as they
+did in those releases.
+
+The tests sample each mechanism that `cluster.compat` uses to provide an old name.
 """
 
 from __future__ import annotations

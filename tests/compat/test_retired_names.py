@@ -1,4 +1,6 @@
-"""Every retired name raises an error that names its replacement, and no more names are retired."""
+"""Using a removed (retired) Python name raises an error that names its replacement, and the list of
+removed names doesn't grow.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from tests.compat.names import HERE, old
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 LISTED = {line.split()[0] for line in (HERE / "retired.txt").read_text("utf-8").splitlines()}
-"""The retired helpers, by their paths in release 72649a08."""
+"""The removed helper functions and classes, by their import paths in release 72649a08."""
 REMOVED = {place for place, row in ROWS.items() if row.kind == "removed"}
 """The paths of the retired helpers in both earlier releases, and of the helpers that only 04459d9
 had.
@@ -35,7 +37,9 @@ def test_import_statement_shows_the_replacement() -> None:
 
 
 def test_no_more_names_are_retired() -> None:
-    """Change the count and the digest only after you have restored a name, never to add one."""
+    """Update the count and the digest only after making a removed name work again, and never in
+    order to remove another name.
+    """
     names = sorted(LISTED | REMOVED)
     assert (len(names), sha256(" ".join(names).encode()).hexdigest()[:16]) == (
         333,

@@ -89,7 +89,9 @@ def _row(parser: argparse.ArgumentParser, action: argparse.Action) -> Row:
 
 
 def _shared_rows(parsers: list[argparse.ArgumentParser]) -> list[Row]:
-    """Return the rows that several commands have. Each name gets only its most frequent description."""
+    """Return the table rows of the options that several commands share. If an option has different
+    descriptions, use the most frequent one.
+    """
     counts = Counter(_row(parser, action) for parser in parsers for action in _actions(parser))
     shared: dict[str, Row] = {}
     for row, count in counts.most_common():

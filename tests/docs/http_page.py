@@ -63,7 +63,7 @@ ERROR_FAMILIES = {
         "leaving", "stopped",
     ),
 }  # fmt: skip
-"""The meanings that several codes with the same status share."""
+"""Groups of error codes that have the same HTTP status and share one description."""
 MAIN_OBJECTS = (
     "Error", "WriteResult", "Siblings", "Sibling", "RoomResult", "FencingToken", "TopicMessage",
     "Command", "Fault",

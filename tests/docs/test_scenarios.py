@@ -1,4 +1,6 @@
-"""The live scenario of each concept page shows what the page says that it shows."""
+"""The simulation that is embedded in each concept page of the manual behaves as the page
+describes.
+"""
 
 from __future__ import annotations
 

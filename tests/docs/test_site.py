@@ -42,7 +42,9 @@ def count_blocks(html: str) -> Counter[str]:
 
 @pytest.mark.slow
 def test_pages_are_complete_and_self_contained(tmp_path: Path) -> None:
-    """The build fails on a broken link. markdown-it, which parses like GitHub, judges each page."""
+    """The build fails on a broken link. Each page is checked with markdown-it, which parses
+    Markdown as GitHub does.
+    """
     out = tmp_path / "manual"
     build_pages(out)
     parser = MarkdownIt("commonmark").enable("table")

@@ -1,4 +1,4 @@
-"""Tests that a lab directory records the architecture that its cluster was created with."""
+"""Tests that a local cluster's directory records the architecture that it was created with."""
 
 from __future__ import annotations
 

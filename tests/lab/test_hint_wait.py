@@ -1,4 +1,4 @@
-"""Tests that the lab waits for hint delivery before an audit."""
+"""Tests that the local cluster (`Lab`) waits for hint delivery before a check for lost writes."""
 
 from __future__ import annotations
 

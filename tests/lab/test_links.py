@@ -1,4 +1,4 @@
-"""Tests of overlapping link cuts and of packet loss in the lab."""
+"""Tests of overlapping link cuts and of packet loss in a local cluster (`Lab`)."""
 
 from __future__ import annotations
 

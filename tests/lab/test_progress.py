@@ -19,7 +19,7 @@ from masterless import Simulation
 
 N2 = NodeId("n2")
 SECONDS = 100
-"""Duration of the work, which is several times as long as the lab's timeouts."""
+"""Seconds that the data transfers take, which is several times the local cluster's timeouts."""
 
 
 def transfer(keys: int) -> dict[str, Any]:

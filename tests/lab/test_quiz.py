@@ -1,4 +1,4 @@
-"""Tests of the quiz workload's script, ledger and audit."""
+"""Tests of the quiz workload: its script, its record of writes and its check for lost writes."""
 
 from __future__ import annotations
 

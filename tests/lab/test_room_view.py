@@ -1,4 +1,6 @@
-"""Tests that the view has the same room hosts and tokens that the nodes report on request."""
+"""Tests that the dashboard's view and `GET /rooms` agree on the node and the fencing token of each
+room (a stateful actor).
+"""
 
 from __future__ import annotations
 
@@ -21,7 +23,9 @@ N3 = NodeId("n3")
 
 
 def settled(on: Stage) -> bool:
-    """Return whether each room runs once, on its home node."""
+    """Return whether each room has exactly one instance, on the node that the ring
+    assigns to it.
+    """
     found = check_rooms(on.view, now())
     rooms = on.view.rooms.by_name
     homes = {name: locate_room(on.view, name, now()) for name in rooms}
@@ -36,7 +40,7 @@ def settled(on: Stage) -> bool:
 
 
 def seen(on: Stage) -> dict[str, tuple[str, int]]:
-    """Return the node and token of each room, as folded from facts."""
+    """Return the node and fencing token of each room, according to the dashboard's view."""
     return {
         name: (room.instances[0].node, room.instances[0].token.number)
         for name, room in on.view.rooms.by_name.items()
@@ -44,7 +48,7 @@ def seen(on: Stage) -> dict[str, tuple[str, int]]:
 
 
 async def told(on: Stage) -> dict[str, tuple[str, int]]:
-    """Return the node and token of each room, as a node reports after querying its peers."""
+    """Return the node and fencing token of each room, according to `GET /rooms`."""
     window = next(iter(on.lab.http_addresses_by_node().values()))
     _, _, body = await asyncio.to_thread(send_request, window, "GET", "/rooms")
     rows = json.loads(body)["rooms"]

@@ -1,4 +1,4 @@
-"""Tests of stopping a lab."""
+"""Tests of stopping a local cluster of node processes (`Lab`)."""
 
 from __future__ import annotations
 

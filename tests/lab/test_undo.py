@@ -1,4 +1,4 @@
-"""Tests of the lab's undo stack."""
+"""Tests of the undo stack for the faults that are injected into a local cluster (`Lab`)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of the workload's counts, retries and audit against in-memory fake nodes."""
+"""Tests of the workload's counts, retries and check for lost writes, against in-memory
+fake nodes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Nodes with different founders never form one cluster, and a cluster is founded only once."""
+"""Nodes with different lists of initial voters (founders) never form one cluster, and a cluster is
+bootstrapped only once.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +71,7 @@ def test_new_cluster_does_not_serve_while_founders_differ() -> None:
 def test_member_that_joined_unchecked_neither_follows_nor_votes(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """A node of an earlier release admits members without comparing founders."""
+    """A node of an earlier release admits a member even if their lists of initial voters differ."""
     monkeypatch.setattr(FoundingVoters, "has_other_voters", lambda *_: False)
     cluster = ThreeVoters("n1", "n2")
     cluster.configure("n3", FIVE)

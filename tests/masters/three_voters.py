@@ -1,4 +1,4 @@
-"""A simulated `majority` cluster of three founders, whose nodes a test starts itself."""
+"""A simulated `majority` cluster with three initial voters. The test starts each node itself."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of membership under clock skew: an implausible epoch is accepted once it is repeated."""
+"""Tests of membership under clock skew. A node's epoch identifies its current process, and peers
+accept an implausible epoch once they receive it again.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +18,9 @@ AHEAD = START // MS + MONTH_MS
 
 
 def says(sender: Claim, *claims: Claim) -> Packet:
-    """Return a packet from the given epoch of a member."""
+    """Return a gossip packet that carries the sender's name and epoch, and these membership
+    updates.
+    """
     return replace(packet(sender.name, Gossip(), *claims), epoch=sender.epoch)
 
 

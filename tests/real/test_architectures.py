@@ -61,12 +61,12 @@ async def test_failover_and_majority_replace_a_dead_master() -> None:
 
 
 def live_masters(show: Stage, gone: NodeId) -> dict[NodeId, NodeId]:
-    """Return the master of each surviving node, or the killed node if it knows none."""
+    """Map each surviving node to the master that it follows, or to `gone` if it has no master."""
     rules = {name: node.rule.master for name, node in show.view.nodes.items() if name != gone}
     return {name: master or gone for name, master in rules.items()}
 
 
 def masters(show: Stage) -> dict[NodeId, NodeId]:
-    """Return the master of each node that knows one."""
+    """Map each node to the master that it follows, omitting nodes that have no master."""
     rules = {name: node.rule.master for name, node in show.view.nodes.items()}
     return {name: master for name, master in rules.items() if master}

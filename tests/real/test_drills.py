@@ -1,4 +1,4 @@
-"""Runs a few rounds of the drills in tests/bench/drills against real servers."""
+"""Runs a few rounds of the fault injection tests in tests/bench/drills against real servers."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_interrupted_drill_leaves_no_process(tmp_path: Path) -> None:
     arguments = command("redis", tmp_path, "--faults=pause")
     with subprocess.Popen(arguments, cwd=ROOT, stdout=subprocess.PIPE, text=True) as drill:
         assert drill.stdout is not None
-        drill.stdout.readline()  # The cluster has been created.
+        drill.stdout.readline()  # The first line is printed once the cluster is running.
         processes = descendants(drill.pid)
         drill.send_signal(signal.SIGINT)
         assert drill.wait() == 130

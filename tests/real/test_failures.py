@@ -20,10 +20,10 @@ async def recovered(on: Stage) -> None:
 
 
 async def nothing_lost(on: Stage) -> None:
-    """Check that every acknowledged answer is readable after all hints are delivered.
+    """Check that every acknowledged write is readable after all hints are delivered.
 
-    On a busy machine, an owner can miss one of the last answers, and two owners that lack the
-    answer are also a quorum.
+    The check waits for the hints because, on a busy machine, replicas can miss one of the last
+    writes, and two such replicas would form a read quorum.
     """
     await on.quiz.pause()
     assert await on.lab.wait_for_hint_delivery(), "hints drain to zero"

@@ -1,4 +1,4 @@
-"""Tests of the lab's actions and their undo on real processes."""
+"""Tests of injecting and undoing faults in a local cluster (`Lab`) of real processes."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 class Rig:
-    """A lab of two nodes and the facts that it emitted."""
+    """A local cluster of two nodes, and the events (facts) that it emitted."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
@@ -47,7 +47,7 @@ class Rig:
 
 @pytest.fixture
 async def rig() -> AsyncGenerator[Rig]:
-    """Yield a started lab."""
+    """Start a local cluster, and yield it."""
     made = Rig()
     await made.lab.start()
     yield made

@@ -27,7 +27,9 @@ RULES: dict[str, tuple[PathProblemKind, str]] = {
 async def wait_for_problems(
     cluster: HostedCluster, expected: set[tuple[str, str]], *, large_writes: bool
 ) -> None:
-    """Poll n1 until it reports exactly these pairs of peer and kind, and no other kind before that."""
+    """Poll n1 until it reports exactly the expected network problems, as (peer, kind) pairs. Fail
+    if n1 reports a different problem first.
+    """
     began = monotonic()
     while True:
         if large_writes:

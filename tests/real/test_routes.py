@@ -1,4 +1,6 @@
-"""Runs the cases in tests/bench/routes, in namespaces that have no route to the nodes."""
+"""Runs the tunnel tests in tests/bench/routes, in network namespaces that can't reach the cluster's
+nodes directly.
+"""
 
 from __future__ import annotations
 

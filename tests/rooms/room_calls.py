@@ -73,12 +73,16 @@ class Show:
         return self.processes(room)[0][1].token
 
     def home(self, room: str, at: str = "") -> NodeId | None:
-        """Return the room's home according to one node."""
+        """Return the node that should host the room, according to the node `at` or any
+        live node.
+        """
         node = self.world.node(at) if at else self.world.live()[0]
         return node.rooms.homes.assigned_node(room)
 
     def settled(self, *rooms: str) -> bool:
-        """Return whether every room has exactly one process, which serves at its home."""
+        """Return whether every room has exactly one instance, which is serving requests on the node
+        that all live nodes assign to it.
+        """
         for room in rooms:
             found = self.processes(room)
             if len(found) != 1 or found[0][1].status != "serving":

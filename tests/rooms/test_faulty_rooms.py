@@ -45,7 +45,7 @@ class UnprintableRejectionError(UnknownMessageError, UnprintableError):
 
 
 class Scripted(JsonRoom):
-    """Counts its calls, and runs the code that its messages and its state contain."""
+    """A room that counts its calls, and executes Python code from its messages and its state."""
 
     name = "scripted"
 

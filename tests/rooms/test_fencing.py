@@ -1,4 +1,6 @@
-"""A fenced write reports the higher token, also between this release and release 0.1."""
+"""A write with an outdated fencing token is rejected with the higher token, even between nodes of
+this release and of release 0.1.
+"""
 
 from __future__ import annotations
 
@@ -66,7 +68,9 @@ def test_the_field_takes_precedence_and_other_failures_are_not_fences() -> None:
 
 
 def write_after_takeover(*, known_locally: bool) -> tuple[Show, object]:
-    """Put a higher token on some disks, and return the response to a write with the room's token."""
+    """Store a higher fencing token on some replicas, and return the response to a write that uses
+    the room's outdated token.
+    """
     world = World(3)
     world.until(world.agreed, 5, "a ring")
     show = Show(world)

@@ -1,4 +1,6 @@
-"""Tests of rooms under extreme conditions: many claims, missing quorums and concurrent closes."""
+"""Tests of rooms under extreme conditions: many pending name registrations (claims), missing
+quorums and concurrent closes.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,8 @@ from tests.world import World
 
 @pytest.mark.slow
 def test_isolated_node_survives_thousands_of_pending_claims() -> None:
-    # Allow only one claim at a time, so that each rejected claim starts the next one.
+    # Allow only one registration of a room name at a time, so that each rejection starts the next
+    # one.
     world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, claims_parallel=1)))
     world.until(world.agreed, 5, "a ring")
     node = world.node("n1")

@@ -55,7 +55,9 @@ def told(step_reply: bytes) -> dict[str, object]:
 
 
 def play(history: list[tuple[int, str, object]]) -> Played:
-    """Run a history. Each side has its own actor, and a restart keeps the state under a new actor."""
+    """Apply a history of events to the replicas of a quiz. Each replica writes under its own CRDT
+    actor ID. A restart keeps the replica's state, but changes its actor ID.
+    """
     played = Played([Quiz()] * SIDES, {}, 0, 0)
     lives = [0] * SIDES
     for side, event, detail in history:

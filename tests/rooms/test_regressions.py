@@ -26,7 +26,8 @@ def shown(world: World) -> Show:
 
 
 def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
-    # From `sim --faults partitions --seed 12 --rooms 20`: the opener is no longer in the mailbox.
+    # From `sim --faults partitions --seed 12 --rooms 20`: the request that opened the room has
+    # timed out, and is no longer in the room's mailbox.
     show = shown(World(5))
     home = show.home("room-7")
     assert home is not None
@@ -78,8 +79,8 @@ def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
 
 @pytest.mark.slow
 def test_state_handed_over_during_a_name_claim_is_kept() -> None:
-    # From `sim --faults kills --seed 8 --rooms 12`: the sender has an acknowledgement of the
-    # handoff.
+    # From `sim --faults kills --seed 8 --rooms 12`: the previous host has already received an
+    # acknowledgement for the state that it transferred, so that state must not be lost.
     lost: list[str] = []
     for seed in range(1, 13):
         show = shown(World(5, seed, WRITE_ALL))
@@ -93,7 +94,7 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
         assert show.answer(other, "room-7", "ada") == 10
         owners = show.world.node(other).placement.ring.owners[partition]
         slow = next(n for n in owners if n not in (home, show.runner("room-7")))
-        show.world.pause(slow)  # Pause a replica, which delays the claim of the room name.
+        show.world.pause(slow)  # Pause a replica, which delays the registration of the room's name.
         show.world.start(home, (other,))
         back = show.world.node(home)
         show.world.until(
@@ -134,8 +135,8 @@ def test_state_of_an_older_process_is_merged_when_it_appears() -> None:
 
 
 def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
-    # From `sim --faults partitions --seed 111 --rooms 16`: the record of the newer process is
-    # unreachable.
+    # From `sim --faults partitions --seed 111 --rooms 16`: the stored record of the room's newer
+    # instance is unreachable.
     show = shown(World(5))
     home = show.home("room-7")
     asker = next(name for name in show.world.hosts if name != home)
@@ -148,8 +149,9 @@ def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
 
 
 def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None:
-    # From `sim --faults hell --seed 19 --rooms 20 --for 20s`: a paused home executes the first
-    # attempt when it resumes, and rejects the second because its mailbox is full.
+    # From `sim --faults hell --seed 19 --rooms 20 --for 20s`: the room's node is paused. When it
+    # resumes, it executes the first attempt of a call, and rejects the second because the room's
+    # mailbox is full.
     show = shown(World(5))
     show.open("n1", "room-7")
     home = show.runner("room-7")
@@ -169,7 +171,9 @@ def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None
 
 
 def bring(show: Show, room: str, token: Token, player: str) -> None:
-    """Deliver the state of another process to the room's home, as a hint would."""
+    """Deliver the state of another instance of the room to the room's assigned node, as hinted
+    handoff would.
+    """
     node = show.world.node(show.runner(room))
     state = encode_quiz(
         with_answer(

@@ -1,4 +1,4 @@
-"""Tests of a node's bounded record of the facts that incidents need."""
+"""Tests of the bounded log in which a node keeps the events that failure reports are built from."""
 
 from __future__ import annotations
 

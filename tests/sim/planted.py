@@ -54,7 +54,9 @@ def new_owner_readable_at_once() -> Generator[None]:
 
 @contextmanager
 def dead_accepted_from_push_pull() -> Generator[None]:
-    """Accept a death from a push-pull exchange as if it had been gossiped."""
+    """Apply a "dead" state from a push-pull membership sync directly, as if it had arrived by
+    gossip.
+    """
     honest = Membership.apply_peer_update
 
     def credulous(self: Membership, claim: Any, via: Any, teller: Any) -> None:
@@ -71,7 +73,7 @@ def dead_accepted_from_push_pull() -> Generator[None]:
 
 @contextmanager
 def version_actor_reused_after_a_wipe() -> Generator[None]:
-    """Make a replica use its node name as the version actor, even after a wipe."""
+    """Make a replica use its node name as its version vector ID, even after its disk is wiped."""
 
     def forgetful(_held: Any, node: str, *_rest: Any) -> str:
         return f"{node}.0.0"

@@ -191,7 +191,9 @@ def test_shrinking_keeps_only_the_episodes_that_cause_the_violation() -> None:
     whole = execute_trial_order(replace(order, duration_us=SECOND)).result
 
     def run_it(tried: TrialOrder) -> Result:
-        """Fake a run that fails whenever episodes 3 and 7 both run for 10 s."""
+        """Return a fake result that fails if the run includes faults 3 and 7 and lasts at least 10
+        s.
+        """
         only = tried.only if tried.only is not None else tuple(range(1, 31))
         broken = None
         if {3, 7} <= set(only) and tried.duration_us >= 10 * SECOND:

@@ -23,7 +23,8 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 def test_delivered_hint_is_eventually_deleted_after_a_full_disk() -> None:
-    # From `sim --faults disks --seed 1`: the hint must leave the disk as well as memory.
+    # From `sim --faults disks --seed 1`: a delivered hint must be deleted from the disk as well as
+    # from memory.
     world = formed(4, 1)
     world.kill("n1")
     world.run(world.now + 2 * SECOND)

@@ -1,4 +1,4 @@
-"""Runs the `hell` schedule for a minute on many seeds, twice each.
+"""Runs the harshest fault schedule (`hell`) for a minute on many seeds, twice each.
 
 Set MASTERLESS_SEEDS=1..2000 for more seeds, or run `masterless sim --check --seeds 1..2000` to see
 progress.

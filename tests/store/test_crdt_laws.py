@@ -214,8 +214,8 @@ class KeyWithDeletes(Key):
 
     @invariant()
     def the_sum_is_exact(self) -> None:
-        # An actor's deleted increments return with its concurrent increments (see `counter`), so
-        # the bounds are checked only if all amounts are positive.
+        # A writer's deleted increments reappear if it increments concurrently with the delete (see
+        # `counter`). The bounds therefore hold only if no amount is negative.
         if any(amount < 0 for amount in self.added.values()):
             return
         unseen = sum(a for n, a in self.added.items() if n not in self.deleted)

@@ -485,7 +485,8 @@ def test_absent_response_during_a_partition_lists_the_unreachable_side(world: Wo
     large, small = ("n3", "n4", "n5"), ("n1", "n2")
     world.partition(small, large)
     denied = 0
-    # Read before the other side is marked as dead, after that, and after its removal.
+    # Read three times: before the other side of the partition is marked as dead, after it is
+    # marked, and after it is removed from the ring.
     for since_s in (0, 3, 15):
         world.run(since_s)
         for i in range(30):

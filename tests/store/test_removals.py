@@ -1,4 +1,6 @@
-"""A successful removal removes what a quorum read returns, even on a replica that missed a write."""
+"""Removing an element from a set removes everything that a quorum read returns for it, even on a
+replica that missed a write.
+"""
 
 from __future__ import annotations
 

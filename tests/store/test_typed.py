@@ -149,7 +149,8 @@ def test_put_with_a_lost_response_is_forwarded_again(world: World) -> None:
 
 
 def test_dot_is_not_reused_after_a_failed_disk_write(world: World) -> None:
-    """The record is rolled back, but the peers have the dot, so reusing it would lose an update.
+    """A failed disk write is rolled back locally, but the peers already have its version identifier
+    (dot). Reusing that dot would lose an update.
 
     Without `Replica.retire_actors`, the counter reads 2 or 3, depending on the replica.
     """

@@ -16,7 +16,9 @@ from tests.world import World
 
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 COST_US = 5_000
-"""Processing time of the relay per item, which allows 200 items per second."""
+"""Microseconds that the pipeline's middle stage takes per item, which allows 200 items
+per second.
+"""
 
 
 def three(

@@ -62,7 +62,9 @@ def _read_records(path: Path) -> Iterator[Body | None]:
 
 
 def _needed_snapshots(records: Sequence[Body | None]) -> list[PackedView]:
-    """Return the empty snapshots that start a cluster, and those that keep seeking fast."""
+    """Return the snapshots to keep: the first one, the empty snapshot at the start of each cluster,
+    and those that are needed to seek quickly to a slide.
+    """
     snapshots = [record for record in records if isinstance(record, PackedView)]
     needed = [s for s in snapshots if s is snapshots[0] or read_view(s.blob) == ClusterView()]
     for visit in parse_slide_visits(

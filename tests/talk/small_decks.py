@@ -1,4 +1,4 @@
-"""Small decks with real measures, checked on simulated nodes."""
+"""Small slide decks whose assertions use the real cluster metrics and run on simulated nodes."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ start n2
 
 
 def read(text: str) -> Deck:
-    """Parse a deck with the real measures and pairs."""
+    """Parse a slide deck with the real cluster metrics (`MEASURES`) and experiments (`PAIRS`)."""
     return read_deck(text, "deck.md", measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 

@@ -1,4 +1,4 @@
-"""Tests of how common mistakes in a cue are handled and reported."""
+"""Tests of how common mistakes in a slide's scripted actions (cues) are handled and reported."""
 
 from __future__ import annotations
 

@@ -166,7 +166,9 @@ async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]
 
 
 async def test_action_replays_exactly_to_its_end(made: tuple[Path, DeckReport]) -> None:
-    """The action's effects occur later, and are counted from the end of its cue."""
+    """Replaying an action stops the clock at the action's recorded end. Its effects occur later,
+    and are counted from the end of its action sequence (cue).
+    """
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     whole = Recording(made[0])
     backend = RecordedBackend(whole, read(TWO), {}, clock_ns=lambda: next(clock))

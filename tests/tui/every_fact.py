@@ -1,4 +1,4 @@
-"""An example of every kind of fact."""
+"""An example of every type of event (`Fact`) that can be reported."""
 
 from __future__ import annotations
 

@@ -125,7 +125,7 @@ class Teller:
         )
 
     def claim(self, name: NodeId, state: MemberState, accuser: NodeId | str = "") -> Claim:
-        """Return a membership claim about a node's current process."""
+        """Return a SWIM membership record that assigns `state` to a node's current process."""
         port = 7400 + int(name[1:])
         return Claim(
             name,

@@ -17,7 +17,9 @@ GOLDEN = Path(__file__).parent / "golden"
 
 
 def assert_golden(name: str, frame: Frame) -> None:
-    """Assert that the frame's text matches the golden file, and that each of its roles has a colour."""
+    """Assert that the frame's text matches the golden file, and that the theme defines every colour
+    role that the frame uses.
+    """
     path = GOLDEN / f"{name}.txt"
     text = "\n".join(frame.lines()) + "\n"
     if os.environ.get("UPDATE_GOLDEN"):
@@ -41,7 +43,9 @@ def assert_golden_body(name: str, frame: Frame) -> None:
 
 
 def assert_golden_chrome(name: str, *frames: Frame) -> None:
-    """Compare only the rows around the body, of one or more frames of the same width."""
+    """Compare only the header and footer rows of the frames with a golden file. The frames must
+    have the same width.
+    """
     rows = Frame(frames[0].width, 0)
     for frame in frames:
         box = body_box(frame.width, frame.height)

@@ -1,4 +1,6 @@
-"""The lookup of terms, its sheet in the dashboard, and `masterless help TERM`."""
+"""Tests of the glossary: term lookup, the dashboard's glossary overlay and `masterless
+help TERM`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Every figure and node name in a verdict is a link to the screen that explains it."""
+"""Every number and node name in the health summary (verdict) links to the screen that
+explains it.
+"""
 
 from __future__ import annotations
 

@@ -66,7 +66,7 @@ def text(frame: Frame) -> str:
 
 
 def put(number: int) -> Scene:
-    """Return a scene in which one of the operations is pinned."""
+    """Return a scene that shows the message trace of the operation with the index `number`."""
     seen, now = view()
     found = operations(TraceIndex(seen.trace), now)
     return Scene(seen, now, can_inject_faults=True, story_selection=TraceSelection(found[number]))

@@ -1,4 +1,6 @@
-"""Tests of the receipts in a record, and of merges between attempts of the same write."""
+"""Tests of the write IDs (receipts) that a record keeps to deduplicate retries, and of merges
+between attempts of the same write.
+"""
 
 from __future__ import annotations
 

@@ -68,8 +68,8 @@ def incident_at(at: int, tell: Tell = story) -> Incident:
 
 
 def wait_of(stage: IncidentStage) -> str:
-    """Return the code of the condition that a stage waits for, followed by the nodes in that
-    condition.
+    """Return the code of the condition that a recovery stage is waiting for, followed by the names
+    of the nodes that it is waiting for.
     """
     return " ".join((stage.wait_code, *stage.wait_nodes))
 
@@ -293,8 +293,8 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
                 teller.believe(node, at, teller.claim(N4, state, "n2"), "timer")
         teller.beat(off + 250 * MS, returned)
         teller.start(N4, returned)
-        # The peers report n4 as alive before the lab reports that its process started. n1 reports
-        # first.
+        # The peers report n4 as alive before the local cluster (`Lab`) reports that n4's process
+        # has started. The first report comes from n1.
         for node in others:
             teller.believe(node, returned + 20 * MS, teller.claim(N4, ALIVE), "pushpull", N4)
             teller.believe(N4, returned + 140 * MS, teller.claim(node, ALIVE), "boot")

@@ -1,1 +1,3 @@
-"""Seeded drills that compare the verdict of `status` with what real clients experience."""
+"""Drills: seeded fault injection tests on real external systems. They compare the health that
+`masterless status` reports with the results of real client requests.
+"""

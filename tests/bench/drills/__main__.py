@@ -1,7 +1,8 @@
-"""Compares the verdict of `status` with the experience of a system's own client, under faults.
+"""Injects faults into an external system, and compares the health that `status` reports with the
+results of requests from that system's own client.
 
-Prints one line for each round, and appends its details to rounds.jsonl in the output directory.
-Exits with status 1 if a round failed or was void, which means that it couldn't be completed.
+Prints one line for each round of faults, and appends its details to rounds.jsonl in the output
+directory. Exits with status 1 if a round failed or couldn't be completed (the result "void").
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""The client of the RabbitMQ drill: single AMQP requests with pika, each on its own connection."""
+"""The RabbitMQ client for fault injection tests. It sends each AMQP request with pika on a separate
+connection.
+"""
 
 from __future__ import annotations
 

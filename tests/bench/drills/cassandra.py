@@ -1,4 +1,4 @@
-"""The drill for Cassandra: four nodes in three racks, with three replicas.
+"""Fault injection test (drill) for Cassandra: four nodes in three racks, with three replicas.
 
 Nodes 1 and 2 share a rack, so QUORUM survives the loss of both, but not that of any other pair.
 `--server` names a directory of jars. Cassandra 4.1 needs Java 11 first in $PATH.
@@ -53,7 +53,7 @@ _SETTINGS: Final = {
     "dynamic_snitch": False,
 }
 _ARCHIVE: Final = WORK / "cassandra.jsa"
-"""The class data that the JVMs share, which shortens each start."""
+"""The JVM class data sharing (CDS) archive, which shortens the start-up of each node."""
 _CLASS_LIST: Final = WORK / "cassandra.classes"
 
 
@@ -72,7 +72,7 @@ class Drill(System):
         super().__init__(rig, server)
         self._jars = Path(server or JARS)
         self._keys: dict[int, int] = {}
-        """One stored key for the last token of each range."""
+        """The key of one stored row in each token range, indexed by the range's last token."""
         logging.getLogger("cassandra").setLevel(logging.CRITICAL)
 
     @classmethod
@@ -103,7 +103,8 @@ class Drill(System):
             "{'class': 'NetworkTopologyStrategy', 'east': 3}",
             "CREATE TABLE IF NOT EXISTS shop.items (id int PRIMARY KEY, body text, note text) "
             "WITH speculative_retry = '100ms'",
-            "SELECT * FROM system_auth.roles",  # The read repairs the new replica.
+            # This read triggers a read repair of the new replica.
+            "SELECT * FROM system_auth.roles",
             "CREATE ROLE IF NOT EXISTS monitor WITH LOGIN = true AND PASSWORD = 'monitor'",
             "CREATE ROLE IF NOT EXISTS app WITH LOGIN = true AND PASSWORD = 'app'",
             "GRANT ALL ON KEYSPACE shop TO app",
@@ -118,10 +119,11 @@ class Drill(System):
         if len(self._keys) < len(ends):
             raise RigError("a token range has no key")
         if listing:
-            classes = _CLASS_LIST.read_text().splitlines(keepends=True)[:-1]  # The last is partial.
+            # Skip the last line, which can be incomplete.
+            classes = _CLASS_LIST.read_text().splitlines(keepends=True)[:-1]
             (WORK / "classes").write_text("".join(classes))
             dump = ("-Xshare:dump", f"-XX:SharedClassListFile={WORK / 'classes'}")
-            with suppress(RigError):  # The nodes also start without the archive.
+            with suppress(RigError):  # The archive is optional, so ignore a failure.
                 self.rig.run([*self._java(), *dump, "-cp", f"{self._jars}/*"])
 
     def start(self, node: int) -> None:
@@ -136,8 +138,10 @@ class Drill(System):
         return self.rig.host(node)
 
     def requests(self, node: int) -> list[Request]:
-        """While all nodes run, "connect" and "read at ALL" must succeed too. Otherwise the drill
-        asks only whether QUORUM works through the nodes that accept clients, as `--without` does.
+        """Read and write every token range at QUORUM through a node.
+
+        While all nodes are running, connecting and reading at ALL must succeed too. Otherwise, only
+        nodes that accept clients are tested, which matches the prediction of `status --without`.
         """
         all_run = len(self.rig.running()) == self.node_count
         if not all_run and not self.is_readable(node):
@@ -176,7 +180,8 @@ class Drill(System):
         }
 
     def is_whole(self) -> bool:
-        # The runner's reads at ALL then show that each node considers all others up.
+        # Gossip state isn't checked here. The caller then reads at ALL, which succeeds only if each
+        # node considers all other nodes up.
         return all(self.rig.listens(node, PORT) for node in self.rig.nodes) and self._agree()
 
     def await_detection(self, faults: Sequence[Fault]) -> None:

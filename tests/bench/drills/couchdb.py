@@ -1,4 +1,6 @@
-"""The drill for CouchDB: four nodes, and a database with four ranges and three copies of each."""
+"""Fault injection test (drill) for CouchDB: four nodes, and a database with four shard ranges and
+three replicas of each range.
+"""
 
 from __future__ import annotations
 
@@ -174,7 +176,7 @@ class Drill(System):
                     if len({copy["doc_count"] for copy in copies}) == 1:
                         continue
                 # Internal replication gives up if a node connects before it has finished starting.
-                with suppress(RigError):  # The response is 202.
+                with suppress(RigError):  # `_call` treats the normal response, 202, as an error.
                     self._call(1, "POST", f"/{database}/_sync_shards", {})
                 return False
         return True

@@ -1,4 +1,4 @@
-"""The drill for etcd: three voting members."""
+"""Fault injection test (drill) for an etcd cluster of three voting members."""
 
 from __future__ import annotations
 
@@ -122,7 +122,9 @@ class Drill(System):
             return next((f"{m['ID']:x}" for m in members if url in m["peerURLs"]), None)
 
         def change(*words: str, is_listed: bool) -> None:
-            """Repeat a change, which etcd rejects until its members have been connected for 5 s."""
+            """Retry a membership change until it succeeds. etcd rejects such changes until its
+            members have been connected for 5 s.
+            """
             until(
                 lambda: bool(entry()) == is_listed or self._etcdctl(member, "member", *words),
                 f"member {words[0]}",
@@ -136,7 +138,8 @@ class Drill(System):
         self._options[node] = ("--initial-cluster-state=existing",)
 
         def has_joined() -> bool:
-            if node not in self.rig.running():  # It exits if a peer hasn't applied the change yet.
+            # The new member exits if a peer hasn't applied the membership change yet.
+            if node not in self.rig.running():
                 self.start(node)
             return self.is_readable(node)
 

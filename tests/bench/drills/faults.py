@@ -1,4 +1,4 @@
-"""The faults of a round, which depend only on its seed."""
+"""Chooses the faults to inject in one test round. The choice depends only on the round's seed."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 KINDS: Final = ("kill", "pause", "link", "split", "empty-disk", "full-disk", "switch")
 _WEIGHTS: Final = (3, 1, 1, 1, 1, 1, 2)
 SHORT_FORM: Final = ((), *((kind,) for kind in KINDS), ("kill", "kill"))
-"""The kinds of faults in each round of the short form."""
+"""The fault kinds for each round of a short run: no fault, each kind alone, and two kills."""
 
 
 class Fault(NamedTuple):
@@ -17,7 +17,7 @@ class Fault(NamedTuple):
     nodes: tuple[int, ...]
     """The affected node, the two ends of a blocked link, or the smaller side of a split."""
     switch: str = ""
-    """The name of the system's switch, if that is the kind."""
+    """The name of the setting or command (`Switch`) to apply, if `kind` is "switch"."""
 
     def __str__(self) -> str:
         return f"{self.switch or self.kind} {','.join(f'n{node}' for node in self.nodes)}"
@@ -26,10 +26,12 @@ class Fault(NamedTuple):
 def draw(
     random: Random, nodes: Sequence[int], switches: Sequence[str], kinds: Sequence[str] | None
 ) -> list[Fault]:
-    """Choose zero, one or two faults, or one for each of `kinds`, which may also name switches.
+    """Choose up to two random faults, or one fault for each entry of `kinds`.
 
-    No node gets two faults, apart from those of the network. Switches come first, because they
-    might need a working cluster. Kills come last, because their effect is predicted beforehand.
+    An entry is a fault kind or the name of a `Switch`, which is an administrative setting or
+    command. No node gets two faults, except for network faults. Switches come first, because they
+    might need a working cluster. Kills come last, because `status --without` predicts their effect
+    beforehand.
     """
     if kinds is None:
         kinds = random.choices(KINDS, _WEIGHTS, k=random.choices((0, 1, 2), (1, 5, 6))[0])

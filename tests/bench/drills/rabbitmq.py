@@ -1,4 +1,5 @@
-"""The drill for RabbitMQ: three brokers with one queue of each type, and no plugins.
+"""Fault injection test (drill) for RabbitMQ: three brokers with one queue of each type, and no
+plugins.
 
 `--server` names a prefix such as a conda environment, which contains Erlang and lib/rabbitmq.
 """
@@ -29,7 +30,7 @@ _MESSAGES: Final = 1_500
 _CONFIGURATION: Final = "loopback_users = none\nnet_ticktime = 5\n"
 _VM_OPTIONS: Final = "+S 1:1 +SDcpu 1 +sbwt none +sbwtdcpu none +sbwtdio none"
 _QUEUES: Final = {"orders": "quorum", "events": "stream", "jobs": "classic"}
-"""The type of each queue. The classic queue is on node 1, so only the other nodes can be spared."""
+"""The type of each queue. The classic queue exists only on node 1, so it fails with that node."""
 _MIRROR: Final = (
     'rabbit_policy:set(<<"/">>, <<"ha">>, <<"^mirrored$">>, [{<<"ha-mode">>, <<"all">>}, '
     '{<<"ha-sync-mode">>, <<"automatic">>}], 0, <<"queues">>, <<"drill">>)'
@@ -67,10 +68,14 @@ class Drill(System):
         return "RabbitMQ " + self._evaluate(1, "list_to_atom(rabbit_misc:version())").strip("'")
 
     def create(self) -> None:
-        """Form the cluster once, and afterwards restore its disks, which saves two restarts."""
+        """Create the cluster. The first call saves a copy of the data directories, and later calls
+        restore that copy, which avoids two restarts.
+        """
         if not _BACKUP.exists():
             self._form_cluster()
-            sleep(6)  # Ra saves the names and the state of its servers up to 5 seconds late.
+            # Ra, RabbitMQ's Raft library, writes its servers' names and state to disk up to 5
+            # seconds late.
+            sleep(6)
             for node in self.rig.nodes:
                 self.rig.pause(node)
             for node in self.rig.nodes:
@@ -178,7 +183,9 @@ class Drill(System):
         return not self._defects()
 
     def await_detection(self, faults: Sequence[Fault]) -> None:
-        """Wait for the boot on an empty disk, or for the ticks that reveal a silent peer."""
+        """Wait until a broker with an empty disk has booted, or until Erlang's heartbeats (net
+        ticks) have detected an unresponsive peer.
+        """
         for fault in faults:
             if fault.kind == "empty-disk" and fault.nodes[0] in self.rig.running():
                 with suppress(RigError):  # The broker might exit or hang, which `status` must show.
@@ -207,7 +214,9 @@ class Drill(System):
             ) from None
 
     def blamed(self, reason: Json) -> list[str]:
-        """Count every node that a finding names, unless the finding describes a partition."""
+        """Return the nodes that a finding names as its cause. For a RabbitMQ-specific finding other
+        than a network partition, these are all the nodes that it lists.
+        """
         is_partition = reason["subcode"] in ("rabbitmq-partitioned", "pair-not-connected")
         return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)
 

@@ -1,4 +1,6 @@
-"""The drill for Redis Cluster and Valkey: three masters with one replica each."""
+"""Fault injection test (drill) for Redis Cluster and Valkey: three masters with one
+replica each.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +16,7 @@ from tests.bench.drills.system import BeyondRepairError, Request, Switch, System
 
 PORT: Final = 6379
 TAGS: Final = ("b", "c", "a")
-"""A hash tag in each range of slots."""
+"""One hash tag for the slot range of each master."""
 _VALUE: Final = "x" * 5_000
 """A value that is larger than a disk block, so that a full disk rejects the first write."""
 _CONFIGURATION: Final = """\
@@ -149,7 +151,9 @@ class Drill(System):
             raise BeyondRepairError("no replica replaced a master that lost its disk") from None
         for node in members:
             for identity in former:
-                with suppress(RigError):  # Redis 7.2 and later pass the command on to their peers.
+                # Redis 7.2 and later propagate CLUSTER FORGET, so this node might already have
+                # forgotten the ID.
+                with suppress(RigError):
                     self._say(node, "CLUSTER", "FORGET", identity)
         for node in emptied:
             self._add_replica(node, members[0])

@@ -1,4 +1,5 @@
-"""The machines of a drill: one network namespace and one small in-memory disk for each node.
+"""The test environment (rig) for fault injection: one network namespace and one small in-memory
+disk for each node.
 
 `run_isolated` starts a command in new user, network, mount and process namespaces, and a `Rig` is
 created inside them. Nothing is reachable from there except the nodes, and the kernel removes all
@@ -29,7 +30,7 @@ Command = Sequence[str | Path]
 
 ROOT: Final = Path(__file__).parents[3]
 WORK: Final = Path("/run/drill")
-"""The directory of all files of a drill. It exists only in the drill's mount namespace."""
+"""The directory for all files of a test run. It exists only in the run's mount namespace."""
 MISSING: Final = "the drills need Linux with user namespaces, util-linux, iproute2 and nftables"
 _UNSHARE: Final = (
     "setpriv", "--pdeathsig", "KILL", "unshare", "--map-root-user", "--net", "--mount", "--pid",
@@ -39,7 +40,7 @@ _PATH: Final = f"{os.environ.get('PATH', os.defpath)}:/usr/sbin:/sbin"
 
 
 class RigError(Exception):
-    """A step of the drill itself failed, so the round proves nothing."""
+    """A step of the test harness itself failed, so the test round is inconclusive."""
 
 
 def is_supported() -> bool:
@@ -55,7 +56,8 @@ def run_isolated(command: Command) -> int:
     # The shell is process 1 of the namespace, and reaps the orphans of killed servers.
     shell = ("sh", "-c", '"$@"; exit $?', "sh")
     environment = {k: v for k, v in os.environ.items() if not k.lower().endswith("_proxy")}
-    environment.pop("PYTHONDONTWRITEBYTECODE", None)  # Every `status` would compile the project.
+    # Allow bytecode caching. Otherwise, every `status` command would recompile the project.
+    environment.pop("PYTHONDONTWRITEBYTECODE", None)
     with subprocess.Popen(
         [*_UNSHARE, *shell, *command],
         stdin=subprocess.DEVNULL,
@@ -231,7 +233,7 @@ class Rig:
 
     def fill_disk(self, node: int) -> None:
         """Leave no free block on a node's disk. Shrinking the disk first saves memory."""
-        with suppress(RigError):  # The server has written more in the meantime.
+        with suppress(RigError):  # Shrinking fails if the server has just written more data.
             self._resize(node, shutil.disk_usage(self.disk(node)).used // 2**20 + 2)
         with suppress(OSError), (self.disk(node) / "filler").open("wb", buffering=0) as filler:
             while True:

@@ -1,4 +1,6 @@
-"""One round of a drill: inject the faults, judge `status`, repair, and judge it again."""
+"""One round of a fault injection test: inject faults, check the output of `status`, repair the
+cluster, and check the output again.
+"""
 
 from __future__ import annotations
 
@@ -18,11 +20,15 @@ from tests.bench.drills.rules import Experience, Report, Violation, judge_predic
 from tests.bench.drills.system import BeyondRepairError, Json, System
 
 ATTEMPTS: Final = 5
-"""The number of times that a comparison is tried while the client's experience keeps changing."""
+"""Maximum number of attempts to compare `status` with the client's results while they keep
+changing.
+"""
 
 
 def create_cluster(system: System) -> None:
-    """Replace whatever runs on the rig with a new cluster."""
+    """Stop all servers in the test environment, create a new cluster, and wait until it
+    is healthy.
+    """
     system.rig.reset()
     system.create()
     _await_recovery(system)
@@ -46,7 +52,11 @@ def _await_recovery(system: System) -> None:
 
 
 class Round:
-    """A round on a healthy cluster. Unless the round is void, it leaves a healthy cluster."""
+    """One cycle of injecting faults, checking `status` and repairing the cluster.
+
+    The cluster must be healthy at the start. It is healthy again at the end, unless the test
+    harness fails before the cycle is complete.
+    """
 
     def __init__(self, system: System, seed: int, kinds: Sequence[str] | None) -> None:
         self.system, self.rig, self.seed = system, system.rig, seed
@@ -61,7 +71,7 @@ class Round:
         self._trace: list[Json] = []
 
     def run(self) -> Json:
-        """Run the round, and return its line of the results."""
+        """Run the round, and return its result as one JSON record for rounds.jsonl."""
         began = monotonic()
         try:
             self._inject_and_judge()
@@ -140,10 +150,13 @@ class Round:
             self.system.await_detection(faults)
 
     def _compare(self) -> tuple[Experience, list[Report], list[int]]:
-        """Run `status` with one address and with all, between two equal results of the client.
+        """Run `status` once with one node's address and once with all addresses.
 
-        Returns:
-            The client's experience, the two reports, and the nodes that could be read throughout.
+        The client sends requests before and after the commands. The procedure is repeated until the
+        same operations fail both times.
+
+        Returns the client's results, the two `status` reports, and the nodes that were readable
+        throughout.
         """
         after = _experience(self.system)
         for _ in range(ATTEMPTS):
@@ -183,7 +196,9 @@ class Round:
             create_cluster(self.system)
 
     def _judge_recovery(self) -> None:
-        """Require a healthy verdict. The nodes get their detection time to notice the recovery."""
+        """Check that `status` reports a healthy cluster after the repair. The nodes may take up to
+        `detection_s` seconds to notice the recovery.
+        """
         deadline = monotonic() + self.system.detection_s
         listings = [self.rig.nodes, (self._entry_order[0],)]
         for _ in range(ATTEMPTS):

@@ -1,4 +1,6 @@
-"""The five rules by which a round judges `status`. Each function yields the violations."""
+"""The five rules that the output of `status` must satisfy in a fault injection test. Each `judge_`
+function yields the violations that it finds.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,7 @@ class Experience(NamedTuple):
 
     @property
     def failing(self) -> frozenset[str]:
-        """The operations of which at least one request failed. Without a running node, all fail."""
+        """The operations ("read", "write") with a failed request. Both fail if no node runs."""
         if not self.requests:
             return frozenset(("read", "write"))
         return frozenset(r.operation for each in self.requests.values() for r in each if r.error)
@@ -63,7 +65,9 @@ def judge_verdict(
     report: Report,
     readable: Sequence[int],
 ) -> Iterator[Violation]:
-    """Compare a verdict with the client's experience and with the injected faults."""
+    """Compare the health that `status` reported with the client's results and with the injected
+    faults, and yield each violation.
+    """
     if report.exit_status == 3 and not set(report.listed) & set(readable):
         return
     if report.exit_status not in (0, 1) or not report.document:
@@ -85,9 +89,10 @@ def judge_verdict(
 def judge_prediction(
     prediction: Report, client: Experience, had_faults: bool
 ) -> Iterator[Violation]:
-    """Compare the result of `--without` with the client's experience after the kill.
+    """Compare the prediction of `status --without` with the client's results after the nodes were
+    actually killed.
 
-    The command may declare a lack of evidence only if the cluster already had a fault.
+    The prediction may be "unknown" only if the cluster already had a fault.
     """
     if prediction.exit_status == 3 and client.failing:
         return
@@ -104,7 +109,7 @@ def judge_prediction(
 
 
 def _working_nodes(system: System, faults: Sequence[Fault]) -> set[int]:
-    """Return the running nodes without a fault. In a split, each node ends a blocked link."""
+    """Return the running nodes that no fault affects. A network partition affects every node."""
     if any(fault.kind == "split" for fault in faults):
         return set()
     return set(system.rig.running()) - {node for fault in faults for node in fault.nodes}

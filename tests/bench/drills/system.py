@@ -1,4 +1,4 @@
-"""The interface between the runner and one system.
+"""The interface that the fault injection runner uses to control one external system.
 
 The module `tests.bench.drills.NAME` defines a subclass of `System` that is named `Drill`. It uses
 only the system's own programs and clients, and never the adapter that the drill judges.
@@ -35,7 +35,7 @@ class Switch:
     turn_on: Callable[[int], object]
     turn_off: Callable[[int], object]
     hides_node: bool = False
-    """Whether `status` can't read the node while the switch is on."""
+    """Whether this setting or command prevents `status` from reading the node."""
 
 
 class BeyondRepairError(Exception):
@@ -43,7 +43,9 @@ class BeyondRepairError(Exception):
 
 
 class System(ABC):
-    """A real cluster on a rig. Any method may raise `RigError`, which makes the round void."""
+    """A real cluster of an external system in the test environment (`Rig`). Any method may raise
+    `RigError`, which makes the test round inconclusive.
+    """
 
     node_count: ClassVar[int] = 3
     disk_mb: ClassVar[int] = 512
@@ -95,18 +97,21 @@ class System(ABC):
 
     @abstractmethod
     def switches(self) -> Mapping[str, Switch]:
-        """Return the system's switches by name."""
+        """Return the settings and commands that take a node out of normal service, by name."""
 
     @abstractmethod
     def is_whole(self) -> bool:
         """Return whether the system's own tools show a complete and fully replicated cluster."""
 
     def await_detection(self, faults: Sequence[Fault]) -> None:  # noqa: B027
-        """Wait for the system's own reaction, if `detection_s` isn't always enough."""
+        """Wait until the system has detected the faults. Override this method if waiting for
+        `detection_s` seconds isn't always enough.
+        """
 
     def repair(self, faults: Sequence[Fault]) -> None:
-        """Bring all nodes back, as an operator would. The links, paused processes, full disks and
-        the switches of running nodes have already been restored.
+        """Return all nodes to service, as an operator would. The caller has already restored the
+        links, resumed paused processes, freed full disks and reverted each `Switch` on running
+        nodes.
 
         Raises:
             BeyondRepairError: Only a backup could repair the cluster.
@@ -119,7 +124,9 @@ class System(ABC):
         return True
 
     def claim(self, reason: Json) -> str | None:
-        """Return the operation that fails according to a finding, "any", or None for no claim."""
+        """Return the operation that a `status` finding reports as failing: "read", "write" or
+        "any". Return None if the finding reports no outage.
+        """
         if reason["word"] in ("queries-refused", "too-few-owners", "no-master"):
             return "any"
         return "write" if reason["word"] == "writes-refused" else None
@@ -132,5 +139,7 @@ class System(ABC):
         ]
 
     def blind_spot(self, faults: Sequence[Fault]) -> str | None:
-        """Return the words with which the system's manual page names these faults as invisible."""
+        """Return the phrase in the system's manual page that documents that `status` can't detect
+        these faults, or None if there is no such limitation.
+        """
         return None

@@ -1,1 +1,1 @@
-"""A drill that restarts nodes with the real libring while masterless inspects them."""
+"""A test that restarts Elixir nodes that use the real libring while masterless inspects them."""

@@ -33,7 +33,9 @@ from tui.engines.erlang.boot import BOOT_WAIT_S
 COMMAND: Final = str(Path(__file__).parents[3] / "masterless.py")
 NODES: Final = ("depot@127.0.0.1", "depot2@127.0.0.1")
 BOOTS_S: Final = (0, 2, 5, 14, 24)
-"""The delays before the rings start. The last two exceed the inspector's waiting time."""
+"""Boot delays in seconds before the hash rings start. The last two are longer than the inspector
+waits for a booting node.
+"""
 SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGKILL)
 CONNECTS_WITHIN_S: Final = 40.0
 BUILD: Final = """
@@ -53,7 +55,7 @@ write.("depot.rel", {:release, {~c"depot", ~c"1"}, {:erts, :erlang.system_info(:
 class Configuration(NamedTuple):
     options: str
     accepts_inspector: bool = False
-    """Whether the ring's lists allow the inspector's name."""
+    """Whether libring's node whitelist and blacklist allow the inspector's node name."""
     adds_hidden_nodes: bool = True
 
 

@@ -1,1 +1,3 @@
-"""Tests of the routes against a real sshd and a real Kubernetes API server, on the rig of the drills."""
+"""Tests of the `--via` tunnels against a real sshd and a real Kubernetes API server, in isolated
+network namespaces.
+"""

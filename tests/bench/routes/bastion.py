@@ -1,4 +1,5 @@
-"""A laptop that has no route to the rig's nodes, and a real `sshd` that has one.
+"""A simulated laptop that can't reach the cluster's nodes, and a bastion host with a real `sshd`
+that can reach them.
 
 The laptop is a network namespace whose only neighbour is the bastion. The rig's mount namespace gets
 its own accounts, home directory and /etc/ssh, so `ssh` never sees the files of the real user.
@@ -51,7 +52,7 @@ def is_installed() -> bool:
 
 
 class Laptop:
-    """The inspector's machine."""
+    """The network namespace in which masterless runs. It can reach only the bastion host."""
 
     def __init__(self, rig: Rig) -> None:
         self.rig = rig
@@ -117,7 +118,9 @@ class Laptop:
 
 
 class Sshd:
-    """The SSH server, which the laptop knows as `bastion`, and through that host as `inner`."""
+    """The SSH server. The laptop reaches it directly under the host name `bastion`, and under the
+    name `inner` with `bastion` as a jump host.
+    """
 
     def __init__(self, rig: Rig) -> None:
         for key in (HOME / "host_key", HOME / ".ssh/id_ed25519"):

@@ -30,7 +30,10 @@ ATTEMPTS: Final = 6
 
 
 def compare(system: System, laptop: Laptop, state: str) -> bool:
-    """Compare a routed result with the direct results before and after it, once those are equal."""
+    """Return whether `status` gives the same result through SSH as over a direct connection.
+
+    The comparison is repeated until the direct results before and after the SSH run are equal.
+    """
     # Erlang keeps no list of members, so a node that isn't listed might just have left.
     listed = system.rig.nodes if isinstance(system, Erlang) else system.rig.nodes[:1]
     arguments = (system.address(listed), *system.status_options)

@@ -58,7 +58,7 @@ class Kubernetes:
     def __init__(self, rig: Rig, laptop: Laptop) -> None:
         self.rig = rig
         self.nodes: dict[str, int] = {}
-        """The rig's node for each pod."""
+        """The number of the test node that backs each pod."""
         self._servers: list[subprocess.Popen[bytes]] = []
         _FILES.mkdir()
         admin, reader = secrets.token_hex(16), secrets.token_hex(16)
@@ -98,7 +98,7 @@ class Kubernetes:
         return self.rig.run([BIN / "kubectl", *options, *arguments], stdin=stdin)
 
     def add_pod(self, name: str, node: int, app: str) -> None:
-        """Create a running pod for a node of the rig."""
+        """Create a running pod that is backed by a test node."""
         self.nodes[name] = node
         spec = {"nodeName": "worker", "containers": [{"name": "main", "image": "none"}]}
         self._create({"kind": "Pod", "metadata": {"name": name, "labels": {"app": app}}, "spec": spec})  # fmt: skip

@@ -1,4 +1,6 @@
-"""Cases with the real `kubectl` and API server. tests/real/test_routes.py runs them in a rig."""
+"""Test cases that use the real `kubectl` and Kubernetes API server. tests/real/test_routes.py runs
+them in isolated namespaces.
+"""
 
 from __future__ import annotations
 

@@ -38,7 +38,7 @@ sys.exit(code)
 def measure() -> bool:
     rig = Rig(NODES, 8)
     redis, laptop = RedisMasters(rig, None), Laptop(rig)
-    redis.node_timeout_ms = 15_000  # The default of Redis.
+    redis.node_timeout_ms = 15_000  # The default `cluster-node-timeout` of Redis.
     Sshd(rig)
     start_slow_link()
     redis.create()
@@ -48,7 +48,8 @@ def measure() -> bool:
     seconds: dict[str, list[float]] = {name: [] for name in commands}
     for _ in range(RUNS):
         for name, command in commands.items():
-            document, elapsed = rig.run(command).splitlines()  # An alarm raises RigError.
+            # This raises RigError if `status` exits with a non-zero status.
+            document, elapsed = rig.run(command).splitlines()
             assert sum(node["reporting"] for node in json.loads(document)["nodes"]) == NODES
             seconds[name].append(float(elapsed))
     for name, runs in seconds.items():

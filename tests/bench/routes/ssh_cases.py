@@ -1,4 +1,4 @@
-"""Cases with a real `sshd`. tests/real/test_routes.py runs them in the namespaces of a rig."""
+"""Test cases that use a real `sshd`. tests/real/test_routes.py runs them in isolated namespaces."""
 
 from __future__ import annotations
 
@@ -86,10 +86,13 @@ def test_broken_route_blames_no_node_and_recovers(laptop: Laptop, sshd: Sshd, ou
 def test_kill_leaves_no_process_and_listeners_are_local(laptop: Laptop) -> None:
     with watching(laptop.start("status", REDIS, "--via", "ssh://inner", "--watch", "--json")) as output:  # fmt: skip
         output.wait_for(*FINE)
-        assert len(laptop_processes("ssh")) == 3  # The watchdog, ssh, and ssh for the jump host.
+        # Expect three processes: the watchdog that stops ssh, ssh itself, and ssh for the jump
+        # host.
+        assert len(laptop_processes("ssh")) == 3
         listeners = laptop.rig.run(laptop.command("ss", "-Hltn")).splitlines()
         assert [line.split()[3].rpartition(":")[0] for line in listeners] == ["127.0.0.1"]
-        laptop.cut_link()  # The jump host's ssh can't exit in an orderly way now.
+        # Without the link, the ssh process for the jump host can't shut down cleanly.
+        laptop.cut_link()
     try:
         until(lambda: not laptop_processes("ssh"), "every ssh to exit", 10)
     finally:

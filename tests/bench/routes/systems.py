@@ -1,4 +1,6 @@
-"""Small clusters for the systems that have no drill, and a Redis cluster of any size."""
+"""Small clusters of the systems that tests/bench/drills doesn't cover, and a Redis cluster of any
+size.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ COOKIE: Final = WORK / "cookie"
 
 
 class MembershipOnly(System):
-    """A cluster to which the comparison sends no requests."""
+    """A cluster that is tested only for its membership, without client reads or writes."""
 
     program: ClassVar[str]
     disk_mb = 64
@@ -129,7 +131,7 @@ class RedisMasters(MembershipOnly):
     program, detection_s = "redis-server", 3.0
     node_timeout_ms = 1_500
     joined: int | None = None
-    """The number of nodes that form the cluster, if not all of them do."""
+    """The number of nodes that join the cluster, or None if all nodes join."""
 
     def start(self, node: int) -> None:
         options = (

@@ -1,4 +1,6 @@
-"""Tests of room crashes, reopening and remote feeds on three real nodes."""
+"""Tests of crashes, reopening and remote event feeds of rooms (stateful actors) on three real
+nodes.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,8 @@ async def test_crashing_room_is_marked_failed_and_can_be_reopened(
         # Send concurrently, so that the messages queue and the room crashes after each restart.
         crashes = [client.send("POST", "/rooms/poisoned", body=body(crash={})) for _ in range(40)]
         said = [reply.status for reply in await asyncio.gather(*crashes)]
-        # Three escalations are tolerated, and the fourth marks the room as failed.
+        # The room may exceed its restart limit three times. The fourth time, it is marked as
+        # failed.
         assert sorted(said) == [409] * 24 + [500] * 16
         scores = await client.send("POST", "/rooms/poisoned", body=body(scores={}))
         assert (scores.status, scores.json()["error"]) == (409, "given up")
@@ -92,8 +95,8 @@ async def test_room_feed_works_from_a_node_that_does_not_run_the_room(
 async def heard_to_ask(
     client: HttpApiClient, socket: aiohttp.ClientWebSocketResponse
 ) -> tuple[int, Any]:
-    """Repeat the question until it is received. Events published before a subscription is known are
-    lost.
+    """Post quiz questions until the subscriber receives one. Retries are needed because events are
+    lost until the publishing node learns of the subscription.
     """
     async with asyncio.timeout(60):
         number = 0

@@ -13,7 +13,9 @@ from talk.deck.vocabulary import VERBS
 from tui.recording.writer import Recorder
 
 ALL_HELD = r"(?m)^1 \w+ 1 "
-"""Matches the summary that `talk --check` prints if a deck's only claim passed."""
+"""Matches the summary that `talk --check` prints if a slide deck has one assertion (claim) and it
+passed.
+"""
 POOR = "One\n===\n\nsome words\n"
 
 

@@ -49,7 +49,9 @@ class Run:
         others: MemberState = MemberState.DEAD,
         **fields: object,
     ) -> None:
-        """Poll for three seconds. The nodes that are on no side don't respond."""
+        """Simulate three seconds of polls. Each entry of `sides` is a group of connected nodes, and
+        nodes that are in no group don't respond.
+        """
         rows = {
             name: PolledNode(
                 name=name,

@@ -107,7 +107,9 @@ def test_process_that_never_comes_back_fails_the_check(tmp_path: Path) -> None:
 
 @pytest.mark.skipif(not Path("/proc/self/environ").exists(), reason="looks into /proc")
 def test_nothing_survives_kill_9(tmp_path: Path) -> None:
-    """The child process ignores the end of its input, and has its own session."""
+    """Even a child process that ignores end-of-file on its input and has its own session must be
+    stopped.
+    """
     arguments = f'["-c", "touch {tmp_path}/started; exec sleep 600"]'
     start_child = f'Port.open({{:spawn_executable, "/bin/sh"}}, args: {arguments})'
     project, temporary = write_project(tmp_path / "app", start_child), tmp_path / "temporary"

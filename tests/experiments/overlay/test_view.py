@@ -129,7 +129,9 @@ def test_acceptance_of_an_abandoned_request_drops_the_link() -> None:
 
 
 def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
-    """Peer A requests a link, accepts B's own request, drops it and retries before the first reply arrives."""
+    """Peer A requests a link to B, accepts B's own request, drops that link and sends a second
+    request. Only then does the reply to the first request arrive.
+    """
     view = alone(HyParViewConfig(active_max=1, active_min=1))
     linked(view, C)
     view.receive(Shuffle(B, 0, (B,)), C, 0)

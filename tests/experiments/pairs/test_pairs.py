@@ -1,4 +1,6 @@
-"""Tests that the claims and figures of the do/don't pairs hold."""
+"""Tests the stated results of the talk's do/don't pairs. Each pair runs one scenario with a flawed
+design and with a correct design.
+"""
 
 from __future__ import annotations
 

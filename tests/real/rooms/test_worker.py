@@ -1,4 +1,6 @@
-"""Faults of user-defined rooms that only a separate process can contain, on a real node."""
+"""Tests on a real node of failures in user-defined room code that can be contained only by running
+the code in a separate process.
+"""
 
 from __future__ import annotations
 

@@ -172,7 +172,8 @@ async def test_node_at_the_address_of_another_receives_only_packets_for_any_memb
 ) -> None:
     secrets, absent = ring(tmp_path / "s", OLD), NodeId("n3")
     async with exchanges("n1", "n2", rings={"n1": secrets, "n2": secrets}) as (a, b):
-        # The rounds use a new connection, an established one, and one that the receiver dialled.
+        # Send over a new connection, then over the established connection, and then over a
+        # connection that the receiver opened.
         for sender, receiver in ((a, b), (a, b), (b, a)):
             receiver.packets.clear()
             request = replace(ping(sender.name, 2), body=PushPull((), answer=False))

@@ -1,4 +1,4 @@
-"""The user's reads and writes in a running simulation."""
+"""Tests of the reads and writes that a user sends to a running simulation."""
 
 from __future__ import annotations
 

@@ -24,7 +24,9 @@ from tui.view.model import ClusterView
 
 @cache
 def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
-    """Return the views before and after an unwatched node is killed, and that node's name."""
+    """Return the cluster views before and after killing a node that is outside the sample of
+    reporting nodes, and that node's name.
+    """
     theatre = WatchSession(Setup(3, 120, rooms=0))
     facts: list[Fact] = play(theatre, START + 5 * SECOND)
     watched = set(theatre.simulation.watched)

@@ -90,7 +90,7 @@ def held(*siblings: Sibling) -> Versions:
     return Versions({s.actor: s.counter for s in siblings}, siblings)
 
 
-# --- dots ----------------------------------------------------------------------------------------
+# --- unique version identifiers (dots) ------------------------------------------------------------
 
 
 @cache
@@ -112,7 +112,7 @@ def test_dot_reused_for_two_values_is_detected() -> None:
     assert "n1.1.1:1" in error.message
 
 
-# --- facts ---------------------------------------------------------------------------------------
+# --- events that nodes report ---------------------------------------------------------------------
 
 
 def fact(payload: Payload, node: NodeId = N1, epoch: int = 5, seq: int = 1) -> Fact:
@@ -199,7 +199,7 @@ def test_different_rings_for_equal_members_are_detected() -> None:
     finds("ring", lambda: words.on_fact(fact(RingChanged(other, 0, 0), node=N3)))
 
 
-# --- answers -------------------------------------------------------------------------------------
+# --- responses to clients -------------------------------------------------------------------------
 
 
 def judge_of_answers(made: World) -> ResponseInvariant:
@@ -254,7 +254,7 @@ def test_superseded_value_that_remains_a_sibling_is_detected() -> None:
     finds("siblings", lambda: answers.check_key(KEY, held(old, new), "read 4"))
 
 
-# --- outcome -------------------------------------------------------------------------------------
+# --- survival of acknowledged writes --------------------------------------------------------------
 
 
 def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:

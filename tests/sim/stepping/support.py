@@ -23,7 +23,9 @@ def action(simulation: WatchedWorld, line: str) -> UserAction:
 
 
 def play(simulation: WatchedWorld, script: str) -> StepState:
-    """Perform commands that are separated by semicolons, and return the state of step mode."""
+    """Run semicolon-separated commands, and return the state of step mode, in which the user
+    delivers or drops each message.
+    """
     for line in script.split(";"):
         simulation.act(action(simulation, line))
     state = simulation.stepper.state()
@@ -34,8 +36,10 @@ def play(simulation: WatchedWorld, script: str) -> StepState:
 def stepping(
     architecture: ArchitectureName = "masterless", seed: int = 1, answers_per_s: float = 0
 ) -> WatchedWorld:
-    """Return five nodes in step mode that store cat = old. Without a master, its owners are n4, n5
-    and n3.
+    """Return a simulated five-node cluster that is paused for message-by-message stepping.
+
+    The key `cat` has the value `old`. In the `masterless` architecture, the key's replicas are on
+    n4, n5 and n3.
     """
     simulation = WatchedWorld(Setup(seed, 5, "calm", 0, 0, architecture, answers_per_s))
     simulation.world.run(START + 4 * SECOND)

@@ -1,4 +1,6 @@
-"""Control of messages from `masterless.Simulation` and from cues."""
+"""Tests of controlling individual messages from `masterless.Simulation` and from the scripted
+actions (cues) of a slide deck.
+"""
 
 from __future__ import annotations
 

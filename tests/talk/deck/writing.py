@@ -12,7 +12,9 @@ from talk.deck.parser import read_deck
 
 @dataclass(frozen=True)
 class Measure:
-    """A fake measure, with only the attributes that the deck parser uses."""
+    """A fake of a cluster metric that slides can refer to. It has only the attributes that the deck
+    parser uses.
+    """
 
     args: tuple[str, ...] = ()
     unit: str = ""

@@ -24,7 +24,8 @@ async def test_reader_completes_a_lesson_with_the_dashboard_keys(tmp_path: Path)
         await reader.press("k")
         assert reader.state.next_action == "choose"
         await reader.press("right")
-        assert "Select n3 again" not in reader.screen  # The question comes first.
+        # The instruction stays hidden until the question is answered.
+        assert "Select n3 again" not in reader.screen
         await reader.press("2", "3", "1")
         assert (reader.state.choices[1], reader.app.state.selection.screen) == (0, "home")
         assert "Select n3 again" in reader.screen

@@ -1,4 +1,4 @@
-"""Plays the challenges and the step mode lessons as a student would."""
+"""Runs the tutorial's challenges and its message-stepping lessons with a student's input."""
 
 from __future__ import annotations
 
@@ -36,7 +36,9 @@ ATTEMPTS = {
         "put n3 a; put n4 b; put n5 c; get n4",
     ),
 }
-"""A solution and a failed attempt for each challenge. A number after a value is the write quorum."""
+"""The commands of a solution and of a failed attempt, for each challenge. In a `put` command, a
+number after the value is the write quorum.
+"""
 
 
 async def play(number: int, attempt: str) -> LessonState:

@@ -1,4 +1,6 @@
-"""Tests of the picture of a do/don't pair: its text, bars and claims."""
+"""Tests of the slide picture that compares a flawed design with a correct one (a do/don't pair):
+its text, bars and assertions.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ from tui.scene import Scene
 from tui.view.model import ClusterView
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")
-"""A sample of do/don't pairs that run quickly and have different kinds of results."""
+"""A sample of design comparisons that run quickly and have different kinds of results."""
 SIZES = [(116, 26), (56, 14)]
 
 

@@ -1,4 +1,6 @@
-"""Tests of the slide picture of a phone, which shows the result of the last audit."""
+"""Tests of the slide picture of a phone, which shows the result of the last check for
+lost writes.
+"""
 
 from __future__ import annotations
 

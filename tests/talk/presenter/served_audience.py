@@ -1,4 +1,4 @@
-"""A fake stage with its audience page, for tests."""
+"""A fake slide display and the web page that shows it to the audience, for tests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ WITHIN_S = 30.0
 
 
 class Easel:
-    """A fake of the talk's stage that always shows one frame."""
+    """A fake of the talk's slide display (stage) that always shows one frame."""
 
     def __init__(self) -> None:
         self.frame = Frame(60, 12)

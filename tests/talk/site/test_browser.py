@@ -78,7 +78,9 @@ class Host(NamedTuple):
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A site with the first bundled lesson and a teacher's lesson. Other tests record all lessons."""
+    """Build a site with only the first bundled lesson and one custom lesson. Other tests cover the
+    remaining lessons.
+    """
     course, directory = tmp_path_factory.mktemp("course"), tmp_path_factory.mktemp("site")
     (course / "ours.md").write_text(OWN_LESSON)
     with pytest.MonkeyPatch.context() as patch:
@@ -172,7 +174,7 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
     await page.evaluate("var messages = 0; worker.addEventListener('message', () => messages++)")
     other = await host.browser.open(f"{host.url}licenses.txt")
     await wait_for(page, "document.hidden")
-    async with asyncio.timeout(PATIENCE_S):  # The frames must stop.
+    async with asyncio.timeout(PATIENCE_S):  # Wait until the worker stops sending frames.
         before = -1
         while before != (before := await page.evaluate("messages")):  # noqa: ASYNC110
             await asyncio.sleep(2)

@@ -1,4 +1,6 @@
-"""Deck builders and a fake environment that records and completes the director's commands."""
+"""Builders of slide decks, and a fake environment for the `Director`, the state machine that runs a
+deck. The environment records and completes the director's commands.
+"""
 
 from __future__ import annotations
 
@@ -19,13 +21,13 @@ def deck(*slides: Slide) -> Deck:
 def slide(
     number: int, *cues: Cue, steps: int = 0, need: ClusterSpec | None = None, live: bool = False
 ) -> Slide:
-    """Return a slide with the given cues."""
+    """Return a slide with the given scripted actions (cues)."""
     lives = (Diagram("matrix"),) if live else ()
     return Slide(number, f"slide {number}", steps=steps, cues=cues, need=need, diagrams=lives)
 
 
 def cue(*steps: Step, on: Trigger | None = None, alias: str = "") -> Cue:
-    """Return a cue, which starts with its slide by default."""
+    """Return a sequence of scripted actions (a cue). By default, it starts when its slide opens."""
     return Cue(on or Trigger("enter"), steps, alias)
 
 
@@ -35,7 +37,9 @@ def so(name: str) -> Predicate:
 
 
 class Board:
-    """A director with a fake clock, a set of true predicates and a log of its commands."""
+    """A test harness for `Director`, with a fake clock, a set of conditions that are currently
+    true, and a log of the commands that the director returned.
+    """
 
     def __init__(self, told: Deck, *, unattended: bool = False) -> None:
         self.director = Director(told, unattended=unattended)
@@ -116,10 +120,12 @@ class Board:
 
     @property
     def fallbacks(self) -> list[str]:
-        """The reasons for falling back to the recording."""
+        """The reasons that the director gave for switching from the live cluster to the
+        recording.
+        """
         return [order.reason for order in self.orders if isinstance(order, FallBack)]
 
     @property
     def states(self) -> list[str]:
-        """The states of the slide's cues."""
+        """The state of each scripted action sequence (cue) on the current slide."""
         return [run.state for run in self.director.runs]

@@ -1,4 +1,4 @@
-"""Tests of the stage app: failures, the start-up notice and the question list."""
+"""Tests of the app that presents the talk: failures, the start-up notice and the question list."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of claim evaluation: final states, missing evidence and bounds on slow machines."""
+"""Tests of how a slide's assertions about the cluster (claims) are evaluated: final states, missing
+data, and limits on slow machines.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,7 @@ def fact(seq: int, at: int, payload: Payload | None = None) -> Fact:
 def claim(
     relation: Relation, bound: float, when: When, within_us: int = 0, alias: str = ""
 ) -> DeckClaim:
-    """Return a claim about the number of crashes."""
+    """Return a slide assertion (claim) that compares the number of room crashes with `bound`."""
     predicate = Predicate("crashes", (), relation, bound, f"crashes {relation} {bound}")
     return DeckClaim("rooms crash", predicate, when, alias, within_us)
 

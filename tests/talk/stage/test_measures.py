@@ -1,4 +1,6 @@
-"""Tests of every measure, on scenarios with and without the measured event."""
+"""Tests of every cluster metric (measure) that slides can refer to, on scenarios with and without
+the measured event.
+"""
 
 from __future__ import annotations
 
@@ -141,7 +143,7 @@ HOLDS: dict[str, Callable[[float, float], bool]] = {
     "<=": lambda a, b: a <= b,
 }
 BY_HAND = {"terms-refused", "answers-in"}
-"""Measures that are tested below with handwritten facts."""
+"""The metrics that are tested below with handwritten events instead of a scenario."""
 
 
 @pytest.mark.slow

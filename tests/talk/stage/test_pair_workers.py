@@ -1,4 +1,6 @@
-"""Tests of the processes that run do/don't pairs. Their limit is CPU time instead of elapsed time."""
+"""Tests of the worker processes that run the talk's design comparisons (do/don't pairs). Their time
+limit counts CPU time instead of elapsed time.
+"""
 
 from __future__ import annotations
 

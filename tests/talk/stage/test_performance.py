@@ -162,7 +162,8 @@ async def test_backend_error_is_reported_and_the_talk_continues(error: Exception
     assert str(error) in told.director.notice
     assert str(error) in told.fallback
     told.step_forward()
-    for _ in range(2):  # The first press retries the cluster, and the second retries the action.
+    # The first key press retries the cluster's start, and the second retries the action.
+    for _ in range(2):
         await told.wait_until_idle()
         told.tick()
     await told.wait_until_idle()
@@ -206,7 +207,8 @@ async def test_a_new_cluster_begins_with_an_empty_view() -> None:
 
 @pytest.mark.slow
 async def test_transient_state_during_an_action_is_observed() -> None:
-    # 400 answers take more than a simulated second, in which n3 is suspected and declared dead.
+    # Writing 400 quiz answers takes more than a simulated second, in which n3 is suspected and
+    # declared dead.
     claims = (
         DeckClaim("n3 is seen", Predicate("suspecting", ("n3",), "=", 0.0, ""), "always", line=1),
         DeckClaim(

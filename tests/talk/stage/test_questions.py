@@ -1,4 +1,4 @@
-"""Tests of the question list that `?` opens on the stage."""
+"""Tests of the question list that the `?` key opens during a talk."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of switching to the recording, on request or when a cue is late."""
+"""Tests of switching a talk from the live cluster to a recording, on request or when a scripted
+action takes too long.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of fault commands on an owned cluster, on an attached cluster and in read-only views."""
+"""Tests of fault commands on a cluster that the dashboard started, on an existing cluster that it
+connected to, and in read-only views.
+"""
 
 from __future__ import annotations
 

@@ -131,8 +131,8 @@ async def test_keys_tab_makes_quorum_reads_only_if_it_may_write(
 
     def changed() -> None:
         changes.append(None)
-        # The three changes are the key's selection, the read of its replicas, and the end of the
-        # polling round.
+        # This callback runs three times: when the key is selected, when its replicas have been
+        # read, and when the polling round ends.
         if len(changes) == 3:
             round_ended.set()
 

@@ -1,4 +1,4 @@
-"""Tests of the sheet that shows a node's log."""
+"""Tests of the overlay that shows a node's log."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests that every screen has a painter and that painters are preloaded."""
+"""Tests that every screen has a drawing function (painter), and that these are imported
+in advance.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Choosing N, R and W."""
+"""Tests of choosing the replica count (N) and the read and write quorums (R and W)."""
 
 from __future__ import annotations
 

@@ -20,7 +20,9 @@ pytestmark = pytest.mark.slow
 
 @asynccontextmanager
 async def simulated_dashboard():
-    """Yield a pilot, and a function that runs a command and waits for its result."""
+    """Yield a Textual `Pilot`, and a function that runs a dashboard command and waits for its
+    result.
+    """
     source = SimSource(Setup(7, 5), 4.0)
 
     async def begin(_sink):
@@ -58,7 +60,8 @@ async def test_stale_read_is_called_stale_on_the_overview_and_in_the_diagram() -
         read = app.keys.operations.latest
         assert (read.values, read.missed.cause) == (("old",), "sloppy-quorum")
         await see_text(pilot, "Stale read")
-        await see(pilot, lambda: shown(app).count("a fallback counted") >= 2)  # Notice and panel.
+        # The text must appear twice: in the notice and in the panel.
+        await see(pilot, lambda: shown(app).count("a fallback counted") >= 2)
         await pilot.press("4")
         await see_text(pilot, "✕ stale")
         assert "✓ quorum" not in shown(app)

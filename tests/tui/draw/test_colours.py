@@ -18,9 +18,11 @@ from tui.draw.themes import COLOURS, PALETTES, ColourDepth, Palette, Theme
 
 COLOURED: Final[tuple[Palette, ...]] = ("dark", "light", "contrast")
 FIXED: Final[tuple[ColourDepth, ...]] = ("truecolor", "256")
-"""Depths with fixed colours. The 16-colour palette depends on the terminal."""
+"""The colour depths that have exact RGB values. The 16-colour palette depends on the terminal."""
 TEXT_MIN: Final[dict[Palette, float]] = {"dark": 4.5, "light": 4.5, "contrast": 7.0}
-"""WCAG 2.2: 1.4.3 (AA), and 1.4.6 (AAA) for high contrast."""
+"""Minimum contrast ratio of text in each theme, from WCAG 2.2: criterion 1.4.3 (AA), and criterion
+1.4.6 (AAA) for the high-contrast theme.
+"""
 BAND_MIN: Final[dict[Palette, float]] = {"dark": 2.4, "light": 2.4, "contrast": 4.5}
 """Minimum contrast of a node's faded colour, which is used for sparklines and arcs, not text."""
 APART_MIN: Final[dict[ColourDepth, float]] = {"truecolor": 10.0, "256": 9.5}

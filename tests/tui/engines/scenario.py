@@ -110,7 +110,9 @@ Steps = Callable[..., Awaitable[None]]
 
 
 class Scenario:
-    """A function that takes a `Session`, and the further arguments of each of its variants."""
+    """A test scenario: a function that takes a `Session`, and the additional arguments to call it
+    with for each named variant.
+    """
 
     def __init__(self, steps: Steps, variants: dict[str, tuple[object, ...]]) -> None:
         self._steps = steps

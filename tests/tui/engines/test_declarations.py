@@ -1,4 +1,6 @@
-"""Tests that every adapter's declared traits are valid, and that shared code follows them."""
+"""Tests that the capabilities (`SystemTraits`) that each adapter declares are valid, and that
+shared code respects them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Each rule of the drills rejects the wrong verdict that it is meant for."""
+"""Tests that each rule in `tests.bench.drills.rules` detects the incorrect `status` result that it
+is designed to detect.
+"""
 
 from __future__ import annotations
 

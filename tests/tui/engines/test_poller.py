@@ -107,7 +107,9 @@ class Cluster(PollingAdapter[Reply]):
         return PolledNode(NodeId(reply.name), opinions, engine=reply.version)
 
     async def run(self, seconds: float) -> list[Poll]:
-        """Poll as a dashboard does. `requests` then has the requests of this call."""
+        """Poll for `seconds` as a dashboard does, and return the results. Afterwards,
+        `self.requests` contains only the requests that were sent during this call.
+        """
         self.requests.clear()
         polls, end = list[Poll](), now() + seconds
         while now() < end:

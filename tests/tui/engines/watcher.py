@@ -32,7 +32,7 @@ class Watcher:
         self.facts: list[Fact] = []
 
     def take(self) -> ClusterView:
-        """Fold all facts received so far."""
+        """Apply all events (facts) received so far to the cluster view."""
         facts = self.source.drain()
         self.facts += facts
         self.view = fold(self.view, facts)

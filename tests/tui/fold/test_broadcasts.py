@@ -1,4 +1,4 @@
-"""Tests of how the fold reconstructs broadcast paths from facts in any order."""
+"""Tests of how `fold` reconstructs the paths of broadcasts from node events in any order."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of how the fold tracks the locations, handoffs and recoveries of rooms."""
+"""Tests of how `fold`, which builds the cluster view from node events, tracks the locations,
+migrations and recoveries of rooms.
+"""
 
 from __future__ import annotations
 

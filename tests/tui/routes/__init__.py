@@ -1,1 +1,1 @@
-"""Tests of the routes to a cluster."""
+"""Tests of the tunnels and address mappings (`--via`, `--map`) that reach a remote cluster."""

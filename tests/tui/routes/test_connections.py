@@ -1,4 +1,6 @@
-"""The inspector opens every connection through one function, which follows the current route."""
+"""The inspector opens every connection through one function, which applies the configured tunnel or
+address mapping (the route).
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,8 @@ def test_adapters_and_sources_have_no_other_way_to_connect() -> None:
         f"{path.relative_to(ROOT)}: {match[0].strip()}"
         for path in paths
         for match in OTHER_WAYS.finditer(path.read_text())
-        if path.name != "simulated.py"  # It starts the simulator's process.
+        # simulated.py is exempt, because it only starts the simulator's process.
+        if path.name != "simulated.py"
     ]
     assert found == [], "use cluster.client.connections or RoutedConnector"
 

@@ -1,4 +1,6 @@
-"""Tests of the routes that need no server. tests/real/test_routes.py has those that do."""
+"""Tests of the `--via` tunnels that run without a real server. tests/real/test_routes.py has the
+tests that need one.
+"""
 
 from __future__ import annotations
 

@@ -18,7 +18,9 @@ OBSERVERS = 12
 
 
 def _view(members: list[NodeId], ring: RingTable, dead: tuple[str, ...]) -> ClusterView:
-    """Return a view in which the first nodes report, and all agree on the nodes that are dead."""
+    """Return a view in which only the first `OBSERVERS` members report their state, and all of them
+    consider the nodes in `dead` dead.
+    """
     template = view_at(QUIET).nodes[NodeId("n1")]
     alive = template.beliefs[NodeId("n2")]
     beliefs = {n: replace(alive, state=MemberState.DEAD) if n in dead else alive for n in members}

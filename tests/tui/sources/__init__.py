@@ -1,1 +1,1 @@
-"""Tests of the sources of facts."""
+"""Tests of the dashboard's data sources: live nodes, simulations and polled external systems."""

@@ -17,7 +17,9 @@ M1, M2, S1 = NodeId("m1"), NodeId("m2"), NodeId("s1")
 NAMES = (M1, M2, S1)
 ALIVE, SUSPECT, DEAD = MemberState.ALIVE, MemberState.SUSPECT, MemberState.DEAD
 WHOLE = RingTable("whole", NAMES, 4, 2, ((0, 2), (0, 2), (1,), (1,)), 16_384, led=True)
-"""m1 is the master of two partitions with the replica s1, and m2 of two without a replica."""
+"""The initial slot table. m1 is the master of two partitions, with s1 as its replica. m2 is the
+master of the other two partitions, and has no replica.
+"""
 AFTER = RingTable("after", (M2, S1), 4, 1, ((1,), (1,), (0,), (0,)), 16_384, led=True)
 
 
@@ -45,7 +47,9 @@ class Story:
         filling: tuple[int, ...] = (),
         still_answers: bool = False,
     ) -> None:
-        """Poll with this state of m1 and these slot tables. By default, m1 doesn't respond."""
+        """Add one poll in which the peers see m1 in `state`. `tables` overrides the slot table that
+        each node reports. By default, m1 doesn't respond.
+        """
         self.at += 100_000
         held = tables or {}
         rows = {
@@ -115,7 +119,9 @@ def lines(story: Story) -> list[str]:
 
 
 SWAPPED = RingTable("swapped", NAMES, 4, 2, ((2, 0), (2, 0), (1,), (1,)), 16_384, led=True)
-"""s1 is the master of the first two partitions, and m1 is its replica."""
+"""The slot table after the failover: s1 is the master of the first two partitions, and m1 is its
+replica.
+"""
 
 
 def promoted() -> Story:

@@ -1,4 +1,6 @@
-"""The user's reads and writes against an HTTP API and against a running simulation."""
+"""Tests of the reads and writes that a dashboard user sends to a node's HTTP API or to a running
+simulation.
+"""
 
 from __future__ import annotations
 

@@ -11,7 +11,9 @@ TUI = Path(__file__).parents[3] / "tui"
 @pytest.mark.wording
 @pytest.mark.parametrize("system", ["redis", "etcd", "erlang"])
 def test_manual_lists_each_finding(system):
-    """Look up the longest fixed phrase of each impact that the health checks assign to a variable."""
+    """Extract the impact messages from the source of the health checks, and check that the manual
+    contains the longest literal phrase of each message.
+    """
     pages = (TUI.parent / "docs/inspect").glob(f"{system}*.md")
     page = " ".join(path.read_text("utf-8") for path in pages)
     page = " ".join(page.lower().split())

@@ -14,12 +14,16 @@ def diagnosis(finding: Finding) -> str:
 
 
 def shown(line: StatusLine) -> list[str]:
-    """Return the diagnoses in the whole verdict, in reading order."""
+    """Return the `CODE/SUBCODE` of each finding in the untruncated status line, from left
+    to right.
+    """
     return [diagnosis(span.finding) for span in line.spans]
 
 
 def shown_text(line: StatusLine, code: str) -> str:
-    """Return the part of the whole verdict that shows the one finding with this code."""
+    """Return the part of the untruncated status line that describes the only finding with this
+    code.
+    """
     (span,) = (span for span in line.spans if span.finding.code == code)
     return line.whole[span.start : span.end]
 

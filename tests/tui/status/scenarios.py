@@ -94,7 +94,9 @@ def count(tried: int, succeeded: int, unwritten_us: int = 0) -> WorkloadCounted:
 
 @cache
 def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = END) -> ClusterView:
-    """Return a view of five nodes, some with full disks. Of `of` operations, `answered` succeed."""
+    """Return a view of five nodes, of which those in `refusing` have full disks. In each reporting
+    interval, clients send `of` operations, and `answered` of them succeed.
+    """
     teller = Teller()
     opening(teller, QUIET)
     lines: list[tuple[int, NodeId, Payload]] = []
@@ -124,7 +126,9 @@ def with_operations(view: ClusterView, **recent: RecentOperations) -> ClusterVie
 
 
 def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD) -> ClusterView:
-    """Return the view in which the lost nodes are silent and have `state` for all other nodes."""
+    """Return a view in which the nodes in `lost` are disconnected, and all other nodes see them in
+    the membership state `state`.
+    """
     rows = {
         name: replace(
             node,
@@ -294,7 +298,9 @@ def _hints_for_a_full_disk() -> Moment:
 
 
 def room_crashed(ago_us: int) -> ClusterView:
-    """Return the view at `CALM` in which one room has had no process for this long."""
+    """Return the view at the time `CALM`, in which one room crashed `ago_us` microseconds earlier
+    and hasn't restarted.
+    """
     view = rooms_story.view_at(CALM, rooms_story.fallen)
     room = next(each for each in view.rooms.by_name.values() if each.instances[0].node == N1)
     crash = RoomExited(room.name, room.instances[0].token, "crashed", "")

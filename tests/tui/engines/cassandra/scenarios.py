@@ -52,7 +52,9 @@ TWO_DCS = {
     "join-paused": 0, "join-idle": 300, "join-failed": 0, "stream-stalled": 300,
     "decommission-failed": 0,
 }  # fmt: skip
-"""The seconds to let pass in each case, so that the adapter's time limits expire."""
+"""Seconds of virtual time to advance for each recorded case, so that the adapter's time limits
+expire.
+"""
 
 
 @scenario(**{case: (case,) for case in (*FOUR_NODES, *TWO_DCS)})
@@ -69,7 +71,7 @@ def crash(cluster: Recorded, name: str) -> None:
 
 @scenario()
 async def failure_while_watching(session: Session) -> None:
-    """Node 4 crashes, and its peers report that much later, one after the other."""
+    """Node 4 crashes. Much later, node 1 reports it as down, and then the other nodes do."""
     cluster = start(session, "healthy")
     await cluster.look(3)
     crash(cluster, N4)
@@ -304,7 +306,9 @@ async def status_of_a_running_node(session: Session, status: str) -> None:
     with_a_crash=("connection_attempts", (N3,)),
 )
 async def waiting_messages(session: Session, counter: str, crashed: tuple[str, ...]) -> None:
-    """Node 1 has messages for node 4 in its queue, and one counter rises. Then the queue empties."""
+    """Node 1 has queued messages for node 4, and the connection statistic `counter` increases. Then
+    the queue empties.
+    """
     cluster = start(session, "healthy")
     link = next(row for row in cluster.nodes[N1][OUTBOUND] if row["address"] == N4)
     link |= {"pending_bytes": 348, "active_connections": 2, "expired_count": 0}
@@ -320,7 +324,9 @@ async def waiting_messages(session: Session, counter: str, crashed: tuple[str, .
 
 @scenario(overload=((7, 50, 90),), one_pause=((7, 50, 50),), long_ago=((7, 7, 7),))
 async def expired_messages(session: Session, counts: tuple[int, ...]) -> None:
-    """Node 2 reports a series of counts of expired messages, and the last one stays."""
+    """Node 2 reports each of `counts` in turn as its number of expired messages, and then keeps
+    reporting the last count.
+    """
     cluster = start(session, "healthy")
     for count in counts:
         cluster.nodes[N2][INBOUND] = [{"expired_count": count}]
@@ -330,7 +336,9 @@ async def expired_messages(session: Session, counts: tuple[int, ...]) -> None:
 
 @scenario()
 async def pause(session: Session) -> None:
-    """Node 4 doesn't respond for 12 seconds, and then for 12 more."""
+    """Queries to node 4 time out and its heartbeat stops. The scenario records an observation after
+    12 seconds, and another after 24 seconds.
+    """
     cluster = start(session, "healthy")
     await cluster.look(3)
     query = Connection.query

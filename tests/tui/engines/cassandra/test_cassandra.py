@@ -411,7 +411,8 @@ async def test_only_allowed_requests_reach_the_nodes(cluster: Recorded) -> None:
         "system_views.streaming", "system_views.internode_inbound",
     }  # fmt: skip
     assert {b" ".join(words).decode() for words in queries} == {*ALLOWED.values()}
-    # Each node gets one statement first, five per poll, and four more after 0, 3 and 33 seconds.
+    # Each node receives one initial query, five queries per poll, and four additional queries at
+    # each of 0, 3 and 33 seconds.
     assert len(queries) == 4 * (1 + 5 * 35 + 4 * 3)
 
 

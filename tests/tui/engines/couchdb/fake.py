@@ -46,7 +46,9 @@ class FakeNode:
     changes: list[Document] = field(default_factory=list[Document])
     """The revisions in `_dbs`. The sequence of each is its index plus one."""
     documents: dict[str, int | None] = field(default_factory=dict[str, int | None])
-    """The document count of the ranges that don't have 7 documents. None is a missing file."""
+    """The document count by shard range, where it isn't the default of 7. None means that the shard
+    file is missing.
+    """
     checkpoint: int = 7
     """The update sequence up to which this node's replicas have received their peers' changes."""
     page_size_max: int = 1_000
@@ -56,10 +58,12 @@ class FakeNode:
     """The sections of the configuration that differ from those of the other nodes."""
     splits: list[Document] = field(default_factory=list[Document])
     responses: dict[str, tuple[int, object]] = field(default_factory=dict[str, tuple[int, object]])
-    """The status and body for each path that contains a key."""
+    """Response overrides as (status, body). An override applies to each request path that contains
+    its dictionary key.
+    """
     logins_hang: bool = False
     packets: int = 0
-    """Number of packets that the cluster's own work has sent to each peer."""
+    """Number of packets that this node has sent to each peer for the cluster's own work."""
     requests: list[str] = field(default_factory=list[str])
     anonymous_requests: int = 0
     running: asyncio.Event = field(default_factory=asyncio.Event)

@@ -1,4 +1,6 @@
-"""Polls a CouchDB cluster on demand, and folds the results as the dashboard does."""
+"""Polls a CouchDB cluster on demand, and builds a cluster view from the results as the dashboard
+does.
+"""
 
 from __future__ import annotations
 
@@ -57,11 +59,13 @@ class Inspector:
         )
 
     async def advises(self, text: str, within_s: float = 30.0) -> Observation:
-        """Poll until the next step contains `text`."""
+        """Poll until the adapter's suggested next step contains `text`."""
         return await self.until(lambda seen: text in next_step(seen), within_s)
 
     async def after_rounds(self, count: int = 4) -> list[Observation]:
-        """Poll until the copies have been read `count` more times, and return all observations."""
+        """Poll until the adapter has read the shard replicas `count` more times, and return all
+        observations.
+        """
         copies, observations = self.adapter.copies, list[Observation]()
         goal = copies.rounds + count
         await self.until(lambda seen: observations.append(seen) or copies.rounds >= goal)

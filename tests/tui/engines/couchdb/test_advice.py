@@ -1,4 +1,6 @@
-"""The causes that the CouchDB adapter names, and the steps that it withholds."""
+"""Tests of the causes that the CouchDB adapter reports, and of the repair steps that it must not
+suggest.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +71,8 @@ async def test_renamed_node_gets_its_old_name_back(
 async def test_node_without_a_known_address_is_not_declared_stopped(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
-    other = NodeId(f"other@{C1.partition('@')[2]}")  # The guessed address is that of c1.
+    # This node is on c1's host, so the adapter guesses c1's address for it.
+    other = NodeId(f"other@{C1.partition('@')[2]}")
     cluster.put(shard_map("far", {WHOLE_RING: [C1, C2, other]}))
     for node in cluster.nodes.values():
         node.members = {*node.members, other}

@@ -1,4 +1,6 @@
-"""The evidence of the CouchDB adapter, and the replies that it must not treat as normal."""
+"""Tests of the evidence that the CouchDB adapter collects before it reports a cluster as healthy,
+and of the replies that it must not treat as normal.
+"""
 
 from __future__ import annotations
 
@@ -108,7 +110,8 @@ async def test_full_disk_is_found_without_another_copy(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
     cluster.put(shard_map("quiz", {WHOLE: [C2]}))
-    # The request for the copy's changes gets this response too. It fails, and the fault must remain.
+    # This override also applies to the request for the shard's changes, which therefore fails. The
+    # adapter must still report the write failure.
     cluster.nodes[C2].responses["shards%2F"] = 200, RECORDED["copy"] | {"sizes": {"file": 40_960}}
     seen = await inspector.finds("write-failed", "idle-member")
     seen.expect("space-short/write-failed", C2, "quiz", "disk space")

@@ -42,7 +42,8 @@ async def test_replacement_is_advised_one_step_at_a_time(
     new.status, new.documents[WHOLE_RING] = "maintenance_mode", None
     await inspector.advises(f"replace {C4} with {C5}")
 
-    # The new replicas of `quiz` are complete immediately, while `pairs` has yet to move.
+    # The new replicas of the database `quiz` are complete immediately, but the database `pairs`
+    # hasn't been moved yet.
     move_quiz(cluster, C4, C5)
     await assert_not_done(inspector, C5)
     cluster.put(shard_map("pairs", {WHOLE_RING: [C1, C5]}, _rev="2-a"))

@@ -1,4 +1,4 @@
-"""Rings and copy comparisons, without any I/O."""
+"""Tests of building rings from CouchDB shard maps and of comparing shard replicas, without I/O."""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ def _refuses_to_list_nodes(call):
 
 
 TLS_ALERT = b"\x15\x03\x03\x00\x02\x02\x0a"
-"""The response of OTP 27 and 29 with inet_tls."""
+"""The TLS alert that an OTP 27 or 29 node with inet_tls sends in reply to a plaintext handshake."""
 FAULTS = {
     "no proof of the cookie": {"proves": False},
     "protocol too old": {"highest": 5, "lowest": 5},
@@ -47,7 +47,9 @@ FAULTS = {
     "not registered": {},
     "no epmd": {},
 }
-"""The attributes of the fake node for each fault. `_poll` sets up the faults that have none."""
+"""The attributes to set on the fake node for each fault. For an empty entry, `_poll` sets up the
+fault itself.
+"""
 _TARGETS = {"not registered": "n9@127.0.0.1"}
 
 

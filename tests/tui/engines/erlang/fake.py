@@ -77,7 +77,9 @@ class Fake:
         self.ticks = 0
         self.cookie_attempts = 0
         self.name_collisions = 0
-        """Number of handshakes that another client with the same name displaces."""
+        """Number of handshakes that fail because another client has connected with the same node
+        name.
+        """
         self._taken: set[str] = set()
         self.callers: list[str] = []
         self.flags: list[int] = []

@@ -92,7 +92,9 @@ def row(name: NodeId, *, lost: bool) -> PolledNode:
 
 
 def scene(phases: tuple[tuple[NodeId, ...], ...] = ((), (LOST,))) -> Scene:
-    """Return the scene after three seconds of polls for each phase, which lists the stopped nodes."""
+    """Return the scene after polling for three seconds per phase. Each phase is a tuple of the
+    nodes that are stopped during it.
+    """
     teller, view = PollDiffer(START // 1_000), ClusterView()
     for tick in range(12 * len(phases)):
         down = phases[tick // 12]

@@ -63,7 +63,9 @@ def shows(poll: Poll, **answers) -> bool:
 
 
 def line_for(poll: Poll, **answers) -> str | None:
-    """Return the node's text for the label that these fields of `ErlangAnswers` produce."""
+    """Return the text of one line in the polled node's details. `answers` are the fields of
+    `ErlangAnswers` that produce the line's label.
+    """
     ((label, _),) = detail_rows(ErlangAnswers(**answers))
     return dict(poll.rows[NodeId(NAME)].extras).get(label) if NodeId(NAME) in poll.rows else None
 

@@ -102,7 +102,8 @@ class Recorded:
             ):
                 return web.json_response({"message": "etcdserver: invalid auth token"}, status=401)
             said = self.answers[port].get(request.path)
-            if request.path == etcd_member.RANGE:  # A recording contains only its error message.
+            # For a range request, a recording stores only the error message, if there was one.
+            if request.path == etcd_member.RANGE:
                 body = {"message": said} if said else {"header": {}}
                 return web.json_response(body, status=500 if said else 200)
             if said is None:

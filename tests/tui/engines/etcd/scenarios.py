@@ -21,7 +21,9 @@ INVALID_ADDRESSES = (
 
 
 def play(session: Session, case: str) -> Recorded:
-    """Create a recorded cluster whose observations belong to a scenario."""
+    """Create a mock cluster that replays the recording `case`, and that adds the results of its
+    polls to the session.
+    """
     cluster = Recorded(session.patch, case)
     cluster.observations = session.observations
     session.cleanup.push_async_callback(cluster.close)

@@ -1,4 +1,6 @@
-"""The evidence of an etcd cluster, and its unknown replies."""
+"""Tests of the evidence that the etcd adapter collects before it reports a cluster as healthy, and
+of replies that it doesn't recognize.
+"""
 
 from __future__ import annotations
 

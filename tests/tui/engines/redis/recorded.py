@@ -107,10 +107,12 @@ class Recorded:
             return [self._answer(server.address, " ".join(words)) for words in asked]
 
         self.write_paused: set[int] = set()
-        """Ports on which a pause probe blocks until `pause_ended` is set."""
+        """Ports of nodes whose writes are paused. The adapter's probe for paused writes blocks on
+        these nodes until `pause_ended` is set.
+        """
         self.pause_ended = asyncio.Event()
         self.probes: list[str] = []
-        """The address of every pause probe."""
+        """The address of each probe for paused writes that the adapter has sent."""
         self.probe_reply: object = 0
 
         async def probe(server: redis_node.RedisServer, _command: tuple[str, ...]) -> object:
@@ -177,7 +179,9 @@ class Recorded:
 
 
 def play(session: Session, case: str, *seeds: int) -> Recorded:
-    """Create a recorded cluster whose observations belong to a scenario."""
+    """Create a mock cluster that replays the recording `case`, and that adds the results of its
+    polls to the session.
+    """
     # These delays run on the real clock, which would make the result depend on the machine's speed.
     reschedule(session.patch, redis.RedisAdapter, retry_s=0)
     session.patch.setattr(reachability, "LATE_S", 3_600)

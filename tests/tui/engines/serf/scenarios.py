@@ -43,10 +43,10 @@ async def _poll(*agents, closed_ports=0, query=""):
 
 
 async def _poll_only_s1(*others, closed_ports, left=(), identifiable=()):
-    """Poll s1 and some closed ports.
+    """Poll the agent s1 and some closed RPC ports.
 
-    The first closed ports belong to the members in `identifiable`, because their distance from
-    those members' gossip ports is the same as for s1.
+    The adapter can attribute the first closed ports to the members in `identifiable`, because the
+    offset between each member's RPC port and gossip port is the same as for s1.
     """
     agent = _agent("s1", "s1", *others, states=dict.fromkeys(left, "left"))
     agent.ports = {"s1": 30_000} | {name: port for port, name in enumerate(others, 2)}

@@ -1,4 +1,6 @@
-"""The evidence of a Serf cluster, and its unknown replies."""
+"""Tests of the evidence that the Serf adapter collects before it reports a cluster as healthy, and
+of replies that it doesn't recognize.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The frame around every screen: tabs, state chip, verdict, timeline and footer."""
+"""Tests of the elements that every screen shares: the tabs, the state indicator, the health summary
+(verdict), the timeline and the footer.
+"""
 
 from __future__ import annotations
 

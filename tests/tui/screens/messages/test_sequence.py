@@ -56,7 +56,9 @@ def panel(scene: Scene, width: int = 62, height: int = 14) -> Frame:
 
 
 def playing(scene: Scene, rows: int) -> Scene:
-    """Return the scene after the playback of its pinned trace has shown `rows` rows."""
+    """Return the scene at the moment when the animation of its selected message trace has shown
+    `rows` rows.
+    """
     since = scene.now - (rows - 1) * ROW_US
     kept = SavedTraces(scene.now, playing=scene.story_selection.story, playing_since=since)
     return replace(scene, story_selection=TraceSelection(kept=kept))

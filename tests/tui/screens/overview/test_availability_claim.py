@@ -1,4 +1,4 @@
-"""Tests of the availability figure among the claims on the home screen."""
+"""Tests of the availability figure in the home screen's panel of checks."""
 
 from __future__ import annotations
 

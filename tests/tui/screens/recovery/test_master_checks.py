@@ -1,4 +1,4 @@
-"""The checks and the verdict of the architectures that have a master."""
+"""Tests of the health checks and the health summary for the architectures that have a master."""
 
 from __future__ import annotations
 

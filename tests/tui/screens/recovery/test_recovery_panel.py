@@ -1,4 +1,6 @@
-"""The Recovery panel: the strip of stages, the countdown and the suggested keys."""
+"""Tests of the Recovery panel: its row of recovery stages, its countdown and the keyboard shortcuts
+that it suggests.
+"""
 
 from __future__ import annotations
 
@@ -142,7 +144,9 @@ def test_figures_of_neighbouring_stages_stay_apart() -> None:
 
 @pytest.mark.parametrize("previous", ["n1", "n4"])
 def test_a_split_shows_the_failover_on_either_side(previous: str) -> None:
-    """The previous master is either cut off with n1 and n2, or it stays on the other side."""
+    """Test both cases: the previous master is in the minority with n1 and n2, or it is on the
+    majority side of the network partition.
+    """
     scene = scene_at(KILLED + 5 * SECOND, two_masters)
     old, new = scene.view.court.terms
     elected = NodeId("n3" if previous == "n1" else "n1")

@@ -32,7 +32,9 @@ class Parting:
         self.at = 10_000_000
 
     def live(self, links: Links, seconds: float = 5) -> Scene:
-        """Poll for a period with the given links."""
+        """Simulate `seconds` of polls in which only the node pairs in `links` are connected, and
+        return the resulting scene.
+        """
         called = self.names
         for _ in range(int(seconds * 4)):
             self.at += 250_000
@@ -58,6 +60,8 @@ class Parting:
 
 
 def agreed(scene: Scene) -> tuple[str, str]:
-    """Return the symbol and the value of the displayed claim that all live nodes agree."""
+    """Return the status symbol and the value that the dashboard shows for its check that all live
+    nodes agree.
+    """
     claim = measure_claims(scene)[0]
     return claim.mark, claim.figure

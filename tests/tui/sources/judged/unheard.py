@@ -39,7 +39,9 @@ class Watch:
         lost: MemberState = MemberState.ALIVE,
         filling: tuple[int, ...] = (),
     ) -> Watch:
-        """Poll for `seconds`. The nodes in `heard` respond, and the first is receiving `filling`."""
+        """Simulate `seconds` of polls in which only the nodes in `heard` respond. The first of
+        these nodes reports that it is still receiving the partitions in `filling`.
+        """
         for _ in range(int(seconds * 4)):
             self.at += 250_000
             rows = {

@@ -35,7 +35,7 @@ def poll_in_turns(polls: int, troubles: tuple[Finding, ...] = ()) -> ClusterView
 @pytest.mark.parametrize("columns", [30, 60, 110, 220])
 def test_charts_have_no_gaps_between_turns(columns: int) -> None:
     view = poll_in_turns(160)
-    # The first slots can precede a node's first sample in the chart.
+    # Skip the first chart columns, which can be earlier than a node's first sample.
     start = columns // 10
     assert set(throughput_curves(view, view.at, columns)[0].values[start:]) == {60.0}
     for node in view.nodes.values():

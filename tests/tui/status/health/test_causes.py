@@ -38,7 +38,9 @@ def problems(kind: PathProblemKind, *peers: str, error: str = "timeout") -> dict
 
 
 def five_nodes(changes: Changes) -> ClusterView:
-    """Return a healthy cluster with a rooms file, with these fields of its nodes replaced."""
+    """Return the view of five healthy nodes that have loaded the same room code. `changes`
+    overrides fields of individual nodes.
+    """
     view = view_at(QUIET)
     nodes = {
         name: replace(node, **{"room_code": TALLY, **changes.get(name, {})})
@@ -64,7 +66,9 @@ def inspected(cluster: ThreeVoters, *names: str) -> tuple[ClusterView, int]:
 
 
 def replay_without_diagnosis(facts: list[Fact]) -> ClusterView:
-    """Fold the facts in small batches, as the dashboard does, and assert that no cause is diagnosed."""
+    """Build the view from small batches of events, as the dashboard does, and assert after each
+    batch that no alarm has a subcode in `CAUSES`.
+    """
     view = ClusterView()
     for start in range(0, len(facts), 25):
         view = fold(view, facts[start : start + 25])

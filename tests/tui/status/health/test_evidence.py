@@ -1,4 +1,6 @@
-"""Tests the verdict, the options of `status` and its exit status against an adapter's evidence."""
+"""Tests of how the evidence that an adapter collects determines the health summary and the exit
+status of `status`, with each of its options.
+"""
 
 from __future__ import annotations
 

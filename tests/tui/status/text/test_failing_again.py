@@ -55,7 +55,7 @@ def said(facts: tuple[Fact, ...]) -> StatusLine:
 
 
 def returned(line: StatusLine) -> set[NodeId]:
-    """Return the nodes that the verdict reports as back."""
+    """Return the nodes that the status line reports as having rejoined."""
     codes = ("node-back", "node-recovered", "node-returning")
     spans = (*line.spans, *line.short_spans)
     return {name for span in spans if span.finding.code in codes for name in span.finding.nodes}

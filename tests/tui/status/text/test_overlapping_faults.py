@@ -61,7 +61,9 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
 
 
 def _check_ages(line: StatusLine, hurt: dict[str, tuple[str, int]], now: int) -> int:
-    """Check that the ages in a verdict count from the faults, and return how many there were."""
+    """Check that each duration in the status line is measured from the start of its fault, and
+    return the number of durations checked.
+    """
     ages: list[tuple[str, int]] = []
     cuts = [since for kind, since in hurt.values() if kind == "isolate"]
     for start, end, finding in line.spans:

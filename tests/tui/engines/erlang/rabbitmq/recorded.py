@@ -79,14 +79,16 @@ async def replay(state: str):
 
 
 def _unreachable(answers):
-    """Count the members that have no entry in `answers` as exited."""
+    """Return the cluster members that have no entry in `answers`, marked as down and exited."""
     members = {name for state in answers.values() for name in state.broker.members}
     down = frozenset(members - answers.keys())
     return UnreachableNodes(down_members=down, exited=down)
 
 
 def findings_for(answers, unreachable=None):
-    """Return the lasting findings."""
+    """Return the findings that are reported once the cluster's state has persisted for
+    long enough.
+    """
     return diagnose(answers, unreachable or _unreachable(answers))[1]
 
 

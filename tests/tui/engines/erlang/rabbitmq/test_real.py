@@ -133,7 +133,8 @@ async def test_members_and_failures_are_found_with_khepri(brokers):
 
     brokers.servers[MQ2].kill()
     brokers.servers[MQ3].kill()
-    async with opened(brokers.address(MQ1)) as adapter:  # It has never seen the dead brokers.
+    # Use a new adapter, which has never connected to the dead brokers.
+    async with opened(brokers.address(MQ1)) as adapter:
         subcodes = ("no-queue-majority", "no-metadata-majority", "node-down")
         await expect_alarms(brokers, adapter, *subcodes, state="khepri_two_down")
 

@@ -48,7 +48,9 @@ async def promoted_replica_dead(session: Session) -> None:
 
 @scenario()
 async def masters_died_together(session: Session) -> None:
-    """r27506 was promoted before it died, so the order of events is misleading."""
+    """Several masters are dead. One of them, r27506, was promoted before it died, so the order of
+    events is misleading.
+    """
     await play(session, "swapped_pairs").look(1)
 
 
