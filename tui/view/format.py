@@ -180,6 +180,13 @@ def slot_percent(ring: RingTable, partitions: int) -> int:
     return max(partitions * 100 // ring.partitions, min(partitions, 1))
 
 
+def partition_amount(ring: RingTable | None, partitions: int) -> str:
+    """Count partitions, or give their share if they only group the hash slots of another system."""
+    if ring is not None and ring.slots:
+        return f"{slot_percent(ring, partitions)}% of slots"
+    return counted(partitions, "partition")
+
+
 # --- Names -----------------------------------------------------------------------------------------
 
 NAME: Final = re.compile(r"[\w.+~-]+@[\w.:+~-]*\w|[\w.@-]*\w")

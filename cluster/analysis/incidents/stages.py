@@ -530,7 +530,7 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
     elif rejoined and subject_node.table is not None and subject_node.pending_partitions:
         update.set_wait_reason(
             "one view",
-            f"{update.subject} to replicate {format_partition_count(subject_node.pending_partitions)} from its master",
+            f"{update.subject} to sync with its master",
             code="transfers",
         )
     elif stale:

@@ -83,7 +83,7 @@ VERDICTS = {
     "long names": f"The cluster has been split for 4.8 s: {' | '.join(LONG_NAMES)}, although every node responds to polls.",
     "master dead": "50% of the slots have no reachable node. m1 is silent; its peers declared it dead.",
     "replica promoted": "m1 is silent; its peers declared it dead. s1 took over its slots. Every key is stored on a single node.",
-    "back as a replica": "50% of the slots have 1 of 2 nodes. m1 is back as a replica of s1.",
+    "back as a replica": "50% of the slots have 1 of 2 nodes. m1 is back as a replica of s1. Waiting for m1 to sync with its master.",
     "restarted": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 is back as a master.",
     "young replica": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 started 4 s ago, now a replica of s1.",
     "alive but refusing": "50% of the slots have no reachable node. m1 refuses connections. 2 of 2 peers consider it alive again.",
@@ -130,7 +130,7 @@ def test_stages_of_a_failover():
     story.look(DEAD, {S1: AFTER})
     assert story.record.stage("covered").waiting_on == "m2 still routes clients to m1"
     waiting_on = failover.back_as_replica().record.stage("one view").waiting_on
-    assert waiting_on == "m1 to replicate 2 partitions from its master"
+    assert waiting_on == "m1 to sync with its master"
 
 
 def test_log_of_a_failover():

@@ -314,6 +314,7 @@ def ring(args: argparse.Namespace) -> int:
     from tui.cli.text.json_text import to_json
     from tui.cli.text.ring import ring as ring_document
     from tui.cli.text.ring import ring_text, rings_json, rings_text
+    from tui.status.state.coverage import common_ring
     from tui.status.text.external_systems import unavailable_reason
 
     view, now = cluster_view(args.address)
@@ -325,7 +326,8 @@ def ring(args: argparse.Namespace) -> int:
     if args.name is not None or args.key is not None:
         message = f"--name and --key need named rings, and this cluster has none. {none}"
         raise CommandError(message.rstrip(), EXIT_USAGE)
-    return show(to_json(result) if args.json else [none] if none else ring_text(result))
+    table = common_ring(view.nodes, now)
+    return show(to_json(result) if args.json else [none] if none else ring_text(result, table))
 
 
 def incidents(args: argparse.Namespace) -> int:

@@ -9,6 +9,7 @@ from msgspec.structs import asdict
 
 from cluster.values.members import NodeId
 from cluster.values.observed import ObservedRing
+from cluster.values.snapshot import RingTable
 from tui.cli.errors import EXIT_USAGE, CommandError
 from tui.cli.text.layout import table
 from tui.cli.text.observed_report import (
@@ -27,6 +28,7 @@ from tui.status.state.observed import (
     range_bounds,
     ring_availability,
 )
+from tui.status.state.placement import slot_range
 from tui.view.format import counted
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.model import ClusterView
@@ -159,9 +161,17 @@ def ring(view: ClusterView, now: int) -> dict[str, Any]:
     }
 
 
-def ring_text(document: dict[str, Any]) -> list[str]:
+def ring_text(document: dict[str, Any], table: RingTable | None = None) -> list[str]:
+    """List the owners of each partition, or of each group of slots if `table` has hash slots."""
+    count = document["partitions"]
+    parts, labels = f"{count} partitions", [f"{number:>5}" for number in range(count)]
+    if table is not None and table.slots:
+        parts = f"{table.slots:,} slots in groups of {table.slots // count}"
+        labels = [f"{slot_range(table, number):>11}" for number in range(count)]
     return [
-        f"ring {document['digest']}: {document['partitions']} partitions, "
-        f"{counted(document['n'], 'owner')} each",
-        *(f"{number:>5}  {' '.join(owners)}" for number, owners in enumerate(document["owners"])),
+        f"ring {document['digest']}: {parts}, {counted(document['n'], 'owner')} each",
+        *(
+            f"{label}  {' '.join(owners)}"
+            for label, owners in zip(labels, document["owners"], strict=True)
+        ),
     ]

@@ -142,10 +142,8 @@ def _footer_lines(report: Status) -> list[str]:
         lines.append(f"architecture {report.architecture}")
     if report.ring is not None:
         ring = report.ring
-        slots = f" of {ring.slots // ring.partitions} slots" if ring.slots else ""
-        lines.append(
-            f"ring {ring.digest}: {ring.partitions} partitions{slots}, {counted(ring.n, 'owner')} each"
-        )
+        parts = f"{ring.slots:,} slots" if ring.slots else f"{ring.partitions} partitions"
+        lines.append(f"ring {ring.digest}: {parts}, {counted(ring.n, 'owner')} each")
     lines += [f"{node.name}: {node.refusal}." for node in report.nodes if node.refusal]
     lines += [f"{reason.text}." for reason in report.reasons if reason.subcode in CAUSES]
     if any(node.other_secret for node in report.nodes):
@@ -178,7 +176,7 @@ def _node_rows(report: Status) -> list[list[str]]:
     rows += [
         [
             node.name,
-            "cut off" if node.cut_off else node.state,
+            "cut off" if node.cut_off else "hung" if node.stuck else node.state,
             "-" if node.incarnation is None else str(node.incarnation),
             _format_master(node.rule)
             if has_master

@@ -170,8 +170,8 @@ class NodeStatus(Struct, frozen=True):
     """Whether the node is running but unreachable from its peers. `state` is then the peers' view.
     """
     stuck: bool = False
-    """Whether the node is paused or hung: its peers have marked it as dead, and its HTTP API
-    accepts connections but doesn't respond.
+    """Whether the node is paused or hung: its peers have marked it as dead, and it accepts
+    connections but doesn't respond.
     """
     other_secret: bool = False
     """Whether the node is unreachable because its cluster secret differs from that of its peers."""
@@ -550,7 +550,8 @@ def _node_status(
         applications=list(map(_application_status, node.applications)) if reporting else [],
         cut_off=state.cut_off,
         refusal=_describe_disk_failure(node) if refuses_writes(node, now) else "",
-        stuck=is_native and state.word in ("dead", "removed") and node.window_fails == HANGS,
+        stuck=state.hung
+        or (is_native and state.word in ("dead", "removed") and node.window_fails == HANGS),
     )
 
 

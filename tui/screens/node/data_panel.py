@@ -24,7 +24,7 @@ from tui.status.details.node_detail import (
 )
 from tui.status.state.agreement import agreement
 from tui.status.state.system import reports
-from tui.view.format import age, counted, duration, listed
+from tui.view.format import age, counted, duration, listed, partition_amount
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
@@ -133,7 +133,9 @@ def _activities(node: NodeView) -> list[Field]:
     fields: list[Field] = []
     if node.filling:
         waiting = f", waiting for {node.waiting_on}" if node.waiting_on else ""
-        fields.append(Field("receiving", counted(node.filling, "partition") + waiting, "joining"))
+        fields.append(
+            Field("receiving", partition_amount(node.ring, node.filling) + waiting, "joining")
+        )
     for row in list(node.transfers.values())[:2]:
         source = f" from {row.source}" if row.source else ""
         progress = f"{row.keys:,} keys, {row.size / 1e6:.1f} MB{source}"

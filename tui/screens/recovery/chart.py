@@ -46,10 +46,11 @@ from tui.screens.panels.stages import format_stage_duration as stage_duration
 from tui.status.details.metrics import max_gossip_spread_us
 from tui.status.details.stage_durations import StageDurations, comparable_incidents, stage_durations
 from tui.status.state.agreement import DEAD, REMOVED, agreement
+from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.view.format import counted, duration, joined
+from tui.view.format import duration, joined, partition_amount
 from tui.view.model import MOMENT_US, ClusterSample
 from tui.view.series import Series
 from tui.view.text_width import text_width
@@ -490,7 +491,7 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
     samples = [s for s in scene.view.history if axis.began - MOMENT_US <= s.at <= end and s.served]
     if not samples:
         return []
-    replicas = len(samples[-1].served) - 1
+    replicas, ring = len(samples[-1].served) - 1, common_ring(scene.view.nodes, scene.now)
     rows: list[Cost] = []
     split = _split_impact_metrics(scene, axis, samples, incident) if incident is not None else []
     for up in range(replicas - 1, -1, -1):
@@ -501,12 +502,11 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
         worst = int(max(map(count_partitions, samples)))
         if worst or (up >= replicas - 2 and not split):
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
-            figure = f"max {counted(worst, 'partition')}"
-            figure = first_fitting([figure, f"max {worst:,}"], FIGURE_COLUMNS - 1)
+            amount = f"max {partition_amount(ring, worst)}"
+            short = " ".join(amount.split()[:2])
+            figure = first_fitting([amount, short], FIGURE_COLUMNS - 1)
             series = _worst_value_series(axis, samples, count_partitions, max)
-            rows.append(
-                Cost(f"{up} of {replicas} replicas", series, figure, role, f"max {worst:,}")
-            )
+            rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role, short))
     rows += split
     if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()

@@ -19,7 +19,7 @@ from tui.status.state.agreement import is_node_monitored
 from tui.status.state.placement import partitions_by_node, primary_partitions_by_node
 from tui.status.state.system import nodes_not_replicating, reports
 from tui.status.text.finding_text import headline
-from tui.view.format import counted, duration, joined, size
+from tui.view.format import counted, duration, joined, partition_amount, size
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
@@ -193,7 +193,7 @@ def _replication_activity_notes(scene: Scene) -> list[Note]:
 
 
 def _transfer(node: NodeView) -> str:
-    text = f"{node.name} is receiving {counted(node.filling, 'partition')}"
+    text = f"{node.name} is receiving {partition_amount(node.ring, node.filling)}"
     running: list[TransferRow] = [t for t in node.transfers.values() if t.state == "running"]
     if sources := sorted({row.source for row in running if row.source}):
         rate = sum(row.rate for row in running)

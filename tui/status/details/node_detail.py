@@ -19,7 +19,7 @@ from tui.status.state.coverage import common_ring, state_of
 from tui.status.state.legacy_findings import disk_cause
 from tui.status.state.member_views import seen_alive_by
 from tui.status.stories.story import LATE_US
-from tui.view.format import StatusLine, Tone, counted, duration, listed
+from tui.view.format import StatusLine, Tone, counted, duration, listed, partition_amount
 from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView, NodeView, Sample
 from tui.view.series import mean, operations_per_second, per_second, slowest_us
@@ -174,7 +174,7 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
         parts.append("is drained" if node.drain.done else "is draining")
     if node.filling:
         waiting = f" (waiting for {node.waiting_on})" if node.waiting_on else ""
-        parts.append(f"is receiving {counted(node.filling, 'partition')}{waiting}")
+        parts.append(f"is receiving {partition_amount(node.ring, node.filling)}{waiting}")
     if node.hints:
         stored = " and ".join(f"{counted(h.count, 'hint')} for {h.target}" for h in node.hints)
         if len(node.hints) > 2:

@@ -85,14 +85,15 @@ def unmet_requirement_alarm(evidence: Evidence) -> Finding | None:
     unmet = margin(evidence).unmet
     if not unmet:
         return None
-    subjects = first_and_more([shortfall_text(each) for each in unmet])
+    subjects = first_and_more([shortfall_text(each) for each in unmet], "requirement")
     impact = f"Too few nodes are usable for {subjects}"
     return Finding("too-few-owners", impact, subcode="requirement-unmet")
 
 
-def first_and_more(subjects: Sequence[str]) -> str:
-    """Return the first subject, followed by the number of the others."""
-    return subjects[0] + (f" and {len(subjects) - 1:,} more" if len(subjects) > 1 else "")
+def first_and_more(subjects: Sequence[str], noun: str = "operation") -> str:
+    """Return the first subject, followed by the number of the others, which `noun` names."""
+    first, *others = subjects
+    return f"{first} and {counted(len(others), f'other {noun}')}" if others else first
 
 
 def describe_service(view: ClusterView, membership: Agreement, evidence: Evidence) -> Finding:
@@ -132,5 +133,6 @@ def describe_single_points(evidence: Evidence) -> Finding | None:
         return None
     who = singular_or_plural(points, points[0], f"any one of {joined(points)}")
     who = "any node" if 1 < len(points) == len(evidence.members) else who
-    text = f"The failure of {who} would break {first_and_more(fragile)}"
+    example = "part of the service, such as " if len(fragile) > 1 else ""
+    text = f"The failure of {who} would break {example}{fragile[0]}"
     return statement("no-failure-margin", text, f"One failure can break {fragile[0]}", nodes=points)

@@ -55,6 +55,10 @@ their distinguishing parts.
 
 def describe_transfers(nodes: list[NodeView]) -> Finding:
     """Return a status message about running and cancelled partition transfers."""
+    if any(node.ring is not None and node.ring.slots for node in nodes):
+        names = [node.name for node in nodes]
+        text = f"{with_verb(names, 'is', 'are')} still syncing"
+        return statement("partitions-copying", text, subcode="running", nodes=names)
     cancelled = {
         node.name: sum(row.state == "cancelled" for row in node.transfers.values())
         for node in nodes

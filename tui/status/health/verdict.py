@@ -37,6 +37,8 @@ TEXT_MAX: Final = 118
 """Maximum width of the verdict on a wide screen, in columns."""
 SHORT_MAX: Final = 78
 """Maximum width of the verdict on an 80-column screen."""
+NAME_FIRST_MIN: Final = 56
+"""In a narrower verdict, the name of a failed node would leave no room for an outage."""
 FIGURES_MAX: Final = 3
 """Maximum count of numbers in the dashboard's verdict, unless its first finding alone has more."""
 FIGURE: Final = re.compile(
@@ -64,6 +66,8 @@ shows the state.
 """
 _WIDE_ONLY: Final = (("no-arbiter", ""), ("followers", ""))
 """Codes and subcodes of the findings that the short verdict leaves out."""
+_OUTAGES: Final = ("queries-refused", "writes-refused")
+"""Codes of the alarms that precede the name of a failed node if the line can't hold both."""
 _ROOM_NEWS: Final = (
     "rooms-given-up", "rooms-run-twice", "rooms-recovering", "rooms-recovered", "rooms-waiting",
 )  # fmt: skip
@@ -188,7 +192,10 @@ def _with_failed_names(
     main = _main_part(view, now, first, form._replace(width=room))
     if main.named & {*names} and text_width(main.text) <= form.width:
         return [main]
-    return [main, reminder] if text_width(main.text) <= room else [reminder, main]
+    is_outage_first = first.code in _OUTAGES and form.width < NAME_FIRST_MIN
+    return (
+        [main, reminder] if text_width(main.text) <= room or is_outage_first else [reminder, main]
+    )
 
 
 def _absence(assessment: Assessment, names: Sequence[NodeId]) -> str:

@@ -310,11 +310,13 @@ class NodeState(Struct, frozen=True):
     """Whether the node is running but can't reach any peer. `word` then reflects the opinion of the
     peers.
     """
+    hung: bool = False
+    """Whether a node of an external system is marked as dead, but still accepts connections."""
 
     @property
     def label(self) -> str:
         """The label that the dashboard shows for this state."""
-        return "cut off" if self.cut_off else self.word
+        return "cut off" if self.cut_off else "hung" if self.hung else self.word
 
     @property
     def role(self) -> str:
@@ -361,6 +363,8 @@ def state_of(node: NodeView, membership: Agreement, now: int) -> NodeState:
     state = _observed_state(node, membership, now)
     if state.word == "dead" and node.name not in membership.observers:
         state = replace(state, word=word_for_dead(node))
+    if state.word == "dead" and node.poll_failure == "timeout" and not is_live(node, now):
+        state = replace(state, hung=True)
     alone = (node.name,) in membership.network_groups and node.name not in membership.isolated
     return replace(state, cut_off=True) if alone else state
 

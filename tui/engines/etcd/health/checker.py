@@ -134,7 +134,11 @@ class EtcdHealthChecker:
         elif gone:
             impact = "One more failure would stop all writes"
             names = tuple(poll.names_of(poll.down | poll.partitioned))
-            finding = Finding("no-spare", impact, poll.outage_text, names, subcode="member-down")
+            step, short_step = poll.restart_advice()
+            finding = Finding(
+                "no-spare", impact, poll.outage_text, names,
+                next_step=step, short_step=short_step, subcode="member-down",
+            )  # fmt: skip
             if poll.down <= poll.hung and not poll.partitioned:  # `check_hung` reports the cause.
                 finding = replace(finding, cause="", subcode="member-hung")
             elif change := self._recent_leader_change(poll.at):

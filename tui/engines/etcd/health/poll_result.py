@@ -141,6 +141,23 @@ class PollResult(NamedTuple):
         ]
         return " and ".join(parts)
 
+    def restart_advice(self) -> tuple[str, str]:
+        """Return the full and the short advice for members that are down while there is a quorum.
+
+        Hung, partitioned and replaced members have findings of their own.
+        """
+        down = self.down - self.hung - self.replaced
+        if not down:
+            return "", ""
+        start = f"start {joined(self.names_of(down))}"
+        if not any(self.listed[id_].name for id_ in down):
+            return start, ""
+        it = "it" if len(down) == 1 else "each"
+        return (
+            f"{start} with the same data directory, or test the peer URL if {it} is running; if the "
+            "data is lost, remove the member before you add it again"
+        ), f"{start} with the same data"
+
     def quorum_advice(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
         """Return advice on how to regain a quorum, and the names of the members to start or resume.
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -11,7 +11,13 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import NodesLine, number
-from tui.engines.redis.slots import PollResult, format_host_port, is_one_slot, slots_text
+from tui.engines.redis.slots import (
+    OUTAGE_STEPS,
+    PollResult,
+    format_host_port,
+    is_one_slot,
+    slots_text,
+)
 from tui.view.format import counted, joined, with_verb
 
 
@@ -27,6 +33,12 @@ def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
     """Return a copy of the finding with the recommended actions added. The code of the first action
     is appended to the finding's `subcode`.
     """
+    subcode = f"{finding.subcode}-{steps[0].code}" if steps else finding.subcode
+    return replace(with_steps(finding, steps), subcode=subcode)
+
+
+def with_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
+    """Return a copy of the finding with the recommended actions added."""
     if not steps:
         return finding
     return replace(
@@ -34,7 +46,6 @@ def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
         next_step="; ".join(step.text for step in steps),
         first_step=steps[0].text if len(steps) > 1 else "",
         short_step=steps[0].short,
-        subcode=f"{finding.subcode}-{steps[0].code}",
     )
 
 
@@ -248,13 +259,21 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
         where = joined(poll.names_of(full)) if len(full) < 6 else "one replica of each master"
         short = f"start {subject} with data or TAKEOVER"
         steps.append(Step("start-or-takeover", f"{short} on {where}", short))
-        note = f"CLUSTER FAILOVER TAKEOVER there preserves {keys} that an empty master would delete"
+        note = (
+            f"CLUSTER FAILOVER TAKEOVER there preserves {keys} that an empty master would delete, "
+            "but loses any writes that weren't replicated"
+        )
         steps.append(Step("note", note))
     if orphaned:
         short = f"start {joined(poll.names_of(orphaned))} with data"
         where = joined(poll.names_of(others))
         steps.append(Step("start-with-data", f"{short}, or else {where}", short))
-        steps.append(Step("note", "replicas delete their keys if their master restarts empty"))
+        note = (
+            "replicas delete their keys if their master restarts empty; a restarted replica isn't "
+            "elected, so check its keys and run CLUSTER FAILOVER TAKEOVER there, which loses any "
+            "writes that it never received"
+        )
+        steps.append(Step("note", note))
     if alone:
         start = f"start {joined(poll.names_of(alone))}{' in any case' if full else ''}"
         if unsaved := _masters_without_persistence(poll):
@@ -265,6 +284,36 @@ def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:
         else:
             steps.append(Step("start", start))
     return steps
+
+
+def rejoin_steps(
+    poll: PollResult, down: Collection[str], stalled: Collection[str] = ()
+) -> list[Step]:
+    """Return the steps that bring back failed replicas and former masters, while their slots are
+    served by another master. `stalled` lists the running replicas that receive no data.
+    """
+    replaced = [id_ for id_ in down if id_ in poll.displaced]
+    cut_off = [id_ for id_ in down if poll.is_cut_off(id_)]
+    rest = [id_ for id_ in down if id_ not in replaced and id_ not in cut_off]
+    hung = [id_ for id_ in rest if poll.outages.get(id_) == "hung"]
+    stopped = [id_ for id_ in rest if poll.outages.get(id_) == "refused"]
+    unknown = [id_ for id_ in rest if poll.outages.get(id_) in (None, "lost")]
+    former = [id_ for id_ in (*stopped, *unknown) if not poll.lines[id_].master]
+    actions = (
+        ("copy-files", former, "copy the files of {} first", ", because a former master deletes its data when it rejoins"),
+        ("resume", hung, "resume {}", " (kill -CONT), or check for a hung host"),
+        ("start", stopped, "start {}", ""),
+        ("check-host", unknown, "check whether the host of {} is up", ", and start any stopped server"),
+        ("check-bus", cut_off, "test the cluster bus port of {}", ""),
+        ("add-replica", replaced, "add a replica in place of {}", ", and CLUSTER FORGET the old ID"),
+        ("read-log", stalled, "read the log of {}", ""),
+    )  # fmt: skip
+    outages = {poll.outages.get(id_) for id_ in down}
+    return [Step(outage, text) for outage, text in OUTAGE_STEPS.items() if outage in outages] + [
+        Step(code, f"{short}{detail}", short)
+        for code, ids, action, detail in actions
+        if ids and (short := action.format(joined(poll.names_of(ids))))
+    ]
 
 
 def _masters_without_persistence(poll: PollResult) -> list[NodeId]:

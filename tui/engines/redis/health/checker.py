@@ -25,7 +25,7 @@ from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_
 from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.evidence import collect_evidence, unknown_margins
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
-from tui.engines.redis.health.migrations import MigrationTracker
+from tui.engines.redis.health.migrations import MigrationTracker, has_resharded
 from tui.engines.redis.health.ownership import check_disputed_slots, check_two_clusters
 from tui.engines.redis.health.queries import check_rejected_queries, check_unresponsive_masters
 from tui.engines.redis.health.rejections import (
@@ -98,7 +98,10 @@ class RedisHealthChecker:
         findings, unsettled = self._findings.update(candidates, at)
         self.evidence = collect_evidence(case, (candidate.finding for candidate in candidates))
         self.unknown = tuple(unknown_margins(case))
-        unsettled = unsettled or (at - first_poll_at < COUNTED_US and self._has_rejected(case))
+        if at - first_poll_at < COUNTED_US:
+            is_moving = any(finding.code == "slots-moving" for finding in findings)
+            might_move = not is_moving and any(map(has_resharded, case.answers.values()))
+            unsettled = unsettled or might_move or self._has_rejected(case)
         return mark_clients_served(findings, candidates), unsettled
 
     def _has_rejected(self, poll: PollResult) -> bool:

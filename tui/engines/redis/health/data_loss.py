@@ -107,6 +107,34 @@ def adjust_count_for_expiry(before: KeyCount, info: Mapping[str, str], at: int) 
     return before
 
 
+class _Promotion(NamedTuple):
+    """The position in its master's replication stream at which a replica was promoted."""
+
+    is_unknown: bool
+    offset: int
+    has_synced: bool
+    """Whether the replica has received anything since its process started."""
+
+    def missing_bytes(self, sent: int) -> int:
+        """Return how far the replica was behind the offset `sent`, if that must include writes.
+
+        An idle master also sends pings. A replica that restarted from a snapshot can lack any number
+        of those.
+        """
+        gap = sent - self.offset
+        might_be_pings = gap % PING_BYTES == 0 and (gap < COPIED_BYTES or not self.has_synced)
+        return 0 if self.is_unknown or might_be_pings or gap < UNSENT_BYTES else gap
+
+
+def _promotion_of(info: Mapping[str, str]) -> _Promotion:
+    """Read a promotion from `INFO`. An append-only file restores the keys but not the offset, so an
+    offset of 0 proves nothing about a process that has never synced.
+    """
+    offset = number(info.get("second_repl_offset", "")) - 1
+    has_synced = info.get("total_net_repl_input_bytes") != "0"
+    return _Promotion(offset < (0 if has_synced else 1), offset, has_synced)
+
+
 def check_unreplicated_writes(
     poll: PollResult, already_reported: Iterable[str]
 ) -> Iterator[CandidateFinding]:
@@ -124,13 +152,9 @@ def check_unreplicated_writes(
         max((a.offsets[old].offset for a in poll.answers.values() if old in a.offsets), default=0)
         for old in successors
     )
-    began = [
-        number(poll.answers[successor].info.get("second_repl_offset", ""))
-        for successor in successors.values()
-    ]
-    pairs = zip(sorted(sent), sorted(began), strict=True)
-    missing_bytes = sum(had - got for had, got in pairs if had - got >= UNSENT_BYTES)
-    if not missing_bytes or not all(began):
+    promotions = sorted(_promotion_of(poll.info_of(id_)) for id_ in successors.values())
+    missing_bytes = sum(map(_Promotion.missing_bytes, promotions, sorted(sent)))
+    if not missing_bytes:
         return
     new, old = poll.names_of(successors.values()), poll.names_of(successors)
     one = len(old) == 1

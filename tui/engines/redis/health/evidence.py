@@ -11,7 +11,7 @@ from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.redis.health.queries import is_electable, voting_masters
 from tui.engines.redis.health.rejections import MIN_REPLICAS, write_error_and_cause
-from tui.engines.redis.health.replicas import is_link_down, is_replica_paused
+from tui.engines.redis.health.replicas import is_link_down, is_replica_paused, is_syncing
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import PollResult, slots_text
 from tui.view.format import joined
@@ -35,9 +35,7 @@ def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
         subject = f"the slot migration of {joined(nodes)}"
         requirements.append(Requirement("operation", subject, nodes, len(nodes)))
     for id_, answer in sorted(poll.answers.items()):
-        # A master delays a diskless sync by some seconds, during which the replica reports no sync.
-        awaits_sync = answer.own.master in poll.answers and is_link_down(answer) is None
-        if answer.own.master and (awaits_sync or answer.info.get("master_sync_in_progress") == "1"):
+        if is_syncing(poll, answer):
             nodes = poll.name(answer.own.master), poll.name(id_)
             requirements.append(Requirement("operation", f"the sync of {nodes[1]}", nodes, 2))
     return Evidence(tuple(poll.names_of(poll.lines)), tuple(requirements))

@@ -1,6 +1,7 @@
 """Detects slot migrations. Resharding opens one slot at a time on both nodes, and moves keys
-continuously. An atomic migration opens no slot. Valkey shows it in its buffer sizes, and Redis 8.4
-and later count it in `CLUSTER INFO`.
+continuously. Between two slots, no reply shows it, so a master whose slots have just changed still
+counts as resharding. An atomic migration opens no slot. Valkey shows it in its buffer sizes, and
+Redis 8.4 and later count it in `CLUSTER INFO`.
 """
 
 from __future__ import annotations
@@ -14,7 +15,14 @@ from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.ownership import lacking_slots
 from tui.engines.redis.replies import number
-from tui.engines.redis.slots import LASTS_US, PollResult, ranges_of, slots_and_verb
+from tui.engines.redis.slots import (
+    LASTS_US,
+    PollResult,
+    RedisNodeAnswers,
+    owner_id_per_slot,
+    ranges_of,
+    slots_and_verb,
+)
 from tui.view.format import joined
 
 PACE_UNKNOWN_US: Final = 60_000_000
@@ -22,6 +30,12 @@ PACE_UNKNOWN_US: Final = 60_000_000
 _ATOMIC_FIELDS: Final = (
     "mem_cluster_slot_export", "mem_cluster_slot_import", "cluster_slot_migration_active_tasks",
 )  # fmt: skip
+_RESHARD_COUNTERS: Final = frozenset(("cmdstat_cluster|setslot", "cmdstat_migrate"))
+
+
+def has_resharded(answer: RedisNodeAnswers) -> bool:
+    """Return whether a process has taken part in a resharding, which might still be running."""
+    return not _RESHARD_COUNTERS.isdisjoint(answer.info)
 
 
 class MigrationTracker:
@@ -30,6 +44,24 @@ class MigrationTracker:
     def __init__(self) -> None:
         self._migrate_calls: dict[str, tuple[int, int]] = {}
         """For each master, its number of MIGRATE calls and the time at which that last changed."""
+        self._previous: dict[str, RedisNodeAnswers] = {}
+        self._moved_at: dict[tuple[str, str], int] = {}
+        """For each source and target, the time at which a slot last changed its owner, if recent."""
+
+    def _track_owners(self, poll: PollResult) -> None:
+        """Record the slots that moved between masters. Each node is compared with its own previous
+        view, because different nodes reply at different times.
+        """
+        self._moved_at = {k: at for k, at in self._moved_at.items() if poll.at - at < LASTS_US}
+        for id_, answer in poll.answers.items():
+            before, self._previous[id_] = self._previous.get(id_, answer), answer
+            if before.own.slots == answer.own.slots or before.own.master or answer.own.master:
+                continue
+            owners = (owner_id_per_slot(each.known) for each in (before, answer))
+            for source, target in {*zip(*owners, strict=True)}:
+                if source and target and source != target and id_ in (source, target):
+                    self._moved_at.pop((target, source), None)
+                    self._moved_at[source, target] = poll.at
 
     def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
         """Record the MIGRATE calls of one poll, and report each migration."""
@@ -38,27 +70,32 @@ class MigrationTracker:
             count = number(stats.removeprefix("calls=").partition(",")[0])
             if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
                 self._migrate_calls[id_] = count, poll.at
-        yield from _check_atomic_migrations(poll)
+        self._track_owners(poll)
+        atomic = list(_check_atomic_migrations(poll))
+        yield from atomic
         ends: dict[tuple[str, str], dict[int, set[str]]] = {}
         for answer in poll.answers.values():
             for slot, direction, peer in answer.own.open:
                 pair = (answer.id, peer) if direction == "to" else (peer, answer.id)
                 ends.setdefault(pair, {}).setdefault(slot, set()).add(answer.id)
-        # Between two slots, none is open and the tables differ briefly. They also differ after a
-        # failover, but then the old master has no slots.
-        for source, target in sorted(poll.slots.transfers.difference(ends)):
-            if source in poll.answers and poll.answers[source].own.slots:
-                names = poll.name(source), poll.name(target)
+        reported_ends = [{*each.finding.nodes} for each in atomic]
+        reported_ends += [{*poll.names_of(pair)} for pair in ends]
+        for source, target in (*sorted(self._moved_at), *_disputed_transfers(poll)):
+            names = poll.name(source), poll.name(target)
+            if not any(each.issuperset(names) for each in reported_ends):
+                reported_ends.append({*names})
                 impact = f"Slots are migrating from {names[0]} to {names[1]}"
                 yield CandidateFinding(
                     Finding("slots-moving", impact, "", names, alarm=False, subcode="between-slots")
                 )
         for (source, target), slots in sorted(ends.items()):
             responding = {id_ for id_ in (source, target) if id_ in poll.answers}
-            half = [slot for slot, open_at in slots.items() if open_at != responding]
+            changed_at = self._moved_at.get((source, target), 0)
+            # The two ends of a running resharding rarely reply while the same slot is open.
+            half = not changed_at and any(open_at != responding for open_at in slots.values())
             names = poll.name(source), poll.name(target)
             ranges = ranges_of(sorted(slots))
-            moved_at = self._migrate_calls.get(source, (0, first_poll_at))[1]
+            moved_at = max(changed_at, self._migrate_calls.get(source, (0, first_poll_at))[1])
             reported = source in responding and any(
                 n.startswith("cmdstat_") for n in poll.answers[source].info
             )
@@ -90,6 +127,19 @@ class MigrationTracker:
                         finding, impact=impact, cause=cause, short_cause=short, subcode="open"
                     )
                 yield CandidateFinding(finding)
+
+
+def _disputed_transfers(poll: PollResult) -> Iterator[tuple[str, str]]:
+    """Yield the source and the target of slots whose move hasn't reached every table yet.
+
+    The target has the higher epoch. The tables also differ after a failover, but then one of the two
+    nodes has no slots.
+    """
+    for pair in sorted(poll.slots.transfers):
+        if all(id_ in poll.answers and poll.answers[id_].own.slots for id_ in pair):
+            lines = [line for answer in poll.answers.values() for line in answer.known]
+            source, target = sorted(pair, key=lambda n: max(k.epoch for k in lines if k.id == n))
+            yield source, target
 
 
 def _check_atomic_migrations(poll: PollResult) -> Iterator[CandidateFinding]:

@@ -88,7 +88,7 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
         subcode = f"cluster-down-{finding.subcode}"
         since = poll.down_since or since
         finding = replace(finding, impact=impact, nodes=names, since=since, subcode=subcode)
-        yield CandidateFinding(finding)
+        yield CandidateFinding(replace(finding, short="All queries fail (CLUSTERDOWN)"))
         return
     if unowned:
         impact = f"{slots_and_verb(unowned, 'cannot')} be read or written"
@@ -164,6 +164,8 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             for m in silent
             if not _can_elect(poll) or not any(is_electable(poll, r) for r in poll.replicas(m.id))
         ]
+        if orphans and outage == "refused":
+            cause = _forecast_outage(poll, short, orphans)
         start = tuple(poll.names_of(master.id for master in orphans))
         outlook = (
             "Clients resume when the pause ends"
@@ -180,6 +182,24 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         if unnoticed:
             finding = replace(finding, subcode=f"{finding.subcode}{UNNOTICED}")
         yield CandidateFinding(finding, lasts)
+
+
+def _forecast_outage(poll: PollResult, cause: str, orphans: list[NodesLine]) -> str:
+    """Extend the cause for stopped masters that no replica can replace. Until their peers mark them
+    as failed, only their own slots are affected.
+    """
+    spread = "so all queries will soon be rejected (CLUSTERDOWN)"
+    if not _can_elect(poll):
+        return f"{cause} and too few masters are left, {spread}"
+    replicas = describe_down_nodes(poll, _down_replicas(poll, orphans))
+    causes = ", ".join((cause, *replicas, "no replica can take over"))
+    return f"{causes}, {spread} unless cluster-require-full-coverage is no"
+
+
+def _down_replicas(poll: PollResult, masters: list[NodesLine]) -> list[str]:
+    """Return the stopped and hung replicas of these masters."""
+    replicas = (replica.id for master in masters for replica in poll.replicas(master.id))
+    return [r for r in replicas if poll.is_dead(r) or poll.outages.get(r) in SILENT_OUTAGES]
 
 
 def _diagnose_cluster_down(poll: PollResult, unassigned: list[SlotRange]) -> Finding:
@@ -265,7 +285,9 @@ def _diagnose_down_masters(
     else:
         able = poll.names_of(r.id for item in successors.values() for r in item)
         subcode, prospect = "failover-expected", f"{joined(able)} can take over{over}"
-    finding = refusal_finding(subcode, ", ".join((*clauses, prospect)), clauses[0])
+    down = (*(m.id for m in unavailable), *_down_replicas(poll, orphans))
+    causes = (*describe_down_nodes(poll, down), prospect)
+    finding = refusal_finding(subcode, ", ".join(causes), clauses[0])
     start = tuple(poll.names_of(m.id for m in orphans if not poll.is_cut_off(m.id)))
     return replace(finding, must_start=start), recovery_steps(poll, orphans)
 

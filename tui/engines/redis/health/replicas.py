@@ -8,11 +8,11 @@ from typing import Final
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
+from tui.engines.redis.health.advice import rejoin_steps, with_steps
 from tui.engines.redis.health.queries import describe_down_nodes
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import (
     LASTS_US,
-    OUTAGE_STEPS,
     OUTAGE_TEXT,
     PollResult,
     RedisNodeAnswers,
@@ -89,6 +89,18 @@ def _is_listed_by_master(poll: PollResult, master: str, replica: NodesLine) -> b
     return any(f",port={replica.port}," in value for value in listed)
 
 
+def is_syncing(poll: PollResult, answer: RedisNodeAnswers) -> bool:
+    """Return whether a replica is connecting to its master, awaits a full sync or receives one.
+
+    A master can delay a diskless sync for any time, during which only the master reports it.
+    """
+    master, link = answer.own.master, is_link_down(answer)
+    if master and answer.info.get("master_sync_in_progress") == "1":
+        return True
+    is_awaited = link is None or (link and _is_listed_by_master(poll, master, answer.own))
+    return master in poll.answers and is_awaited
+
+
 def _stalled_replicas(
     poll: PollResult, master: str, replicas: Iterable[NodesLine]
 ) -> tuple[list[str], bool]:
@@ -135,11 +147,10 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     causes = describe_down_nodes(poll, dead_masters)
     cause = f"{', '.join(causes)}, {'their replicas' if is_plural else 'its replica'} took over"
     nodes = (*poll.names_of(promoted), *poll.names_of(dead_masters))
-    yield CandidateFinding(
-        Finding(
-            "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode="all-promoted"
-        )
+    finding = Finding(
+        "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode="all-promoted"
     )
+    yield CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_masters)))
 
 
 def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> bool:
@@ -175,9 +186,10 @@ def _check_unreplicated_successors(
     causes = describe_down_nodes(poll, dead_masters)
     cause = f"{', '.join(causes)}, {joined(names)} {now}"
     nodes = (*names, *poll.names_of(dead_masters))
-    yield CandidateFinding(
-        Finding("copies-missing", impact, cause, nodes, short_cause=causes[0], subcode=subcode)
+    finding = Finding(
+        "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode=subcode
     )
+    yield CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_masters)))
 
 
 def check_replicas(
@@ -236,12 +248,10 @@ def check_replicas(
         if left == 1 and not stalled and not dead_masters:
             causes.append(f"{name} has no other replica")
         nodes = (name, *poll.names_of([*stalled, *dead, *ended, *dead_masters]))
-        step = next(
-            (OUTAGE_STEPS[outage] for outage in ended.values() if outage in OUTAGE_STEPS), ""
-        )
+        steps = rejoin_steps(poll, [*dead_masters, *dead, *ended], stalled)
         finding = Finding(
             "copies-missing", impact, ", ".join(causes), nodes,
-            next_step=step, short_cause=short or causes[0], subcode=subcodes[0],
+            short_cause=short or causes[0], subcode=subcodes[0],
         )  # fmt: skip
-        yield CandidateFinding(finding, LASTS_US if uncertain else 0)
+        yield CandidateFinding(with_steps(finding, steps), LASTS_US if uncertain else 0)
     yield from _check_unreplicated_successors(poll, alone, guessed)

@@ -111,12 +111,12 @@ def _is_retrying(master: Mapping[str, str], replica: Mapping[str, str], attempts
     sync.
 
     Return False if the replica isn't syncing, for example because its master rejects it. That is a
-    different problem.
+    different problem. A process that has just started can't have made the earlier attempts.
     """
     is_syncing = replica.get("master_sync_in_progress") == "1" or any(
         name.startswith("slave") and "state=wait_bgsave" in value for name, value in master.items()
     )
-    if not is_syncing:
+    if not is_syncing or number(replica.get("uptime_in_seconds", "")) <= SYNC_MIN_S:
         return False
     if number(master.get("uptime_in_seconds", "")) < attempts * FREQUENT_S:
         return True

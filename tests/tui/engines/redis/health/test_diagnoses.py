@@ -48,7 +48,13 @@ async def observe(cluster: Recorded, seconds: float = 0.1) -> Observation:
 
 @pytest.mark.parametrize(
     ("syncs", "master_age_s", "replica_age_s", "is_loop"),
-    [(1, 60, 60, False), (3, 60, 60, True), (9, 10**6, 15, False), (9, 10**6, 900, True)],
+    [
+        (1, 60, 60, False),
+        (3, 60, 60, True),
+        (3, 60, 15, False),
+        (9, 10**6, 15, False),
+        (9, 10**6, 900, True),
+    ],
 )
 async def test_first_poll_distinguishes_a_sync_loop_from_one_sync(
     session: Session, syncs: int, master_age_s: int, replica_age_s: int, is_loop: bool

@@ -68,6 +68,10 @@ WEAKNESSES: dict[str, tuple[Change, set[int]]] = {
     ),
     "full sync": (info(7804, master_sync_in_progress="1", **NEVER_SYNCED), {7801, 7804}),
     "delayed sync": (info(7804, uptime_in_seconds="1", **NEVER_SYNCED), {7801, 7804}),
+    "long delay of a sync": (
+        lambda c: (info(7804, **NEVER_SYNCED)(c), info(7801, slave0="ip=x,port=7804,state=wait_bgsave")(c)),
+        {7801, 7804},
+    ),
     "atomic migration": (info(7801, 7802, cluster_slot_migration_active_tasks="1"), {7801, 7802}),
     "one end of a migration": (info(7803, mem_cluster_slot_import="9"), {7803}),
 }  # fmt: skip
