@@ -267,7 +267,8 @@ class Judges:
 
     def __init__(self, clients: MixedClients) -> None:
         self._log = clients.history
-        idle = World(0, DEMO)  # These invariants don't access the nodes.
+        # An empty simulation is enough, because these invariants don't access the nodes.
+        idle = World(0, DEMO)
         judged = InvariantContext(idle, clients.history, NoDiskLost(), DEMO.data.write_quorum)
         self._answers = ResponseInvariant(judged)
         self._typed = CrdtValueInvariant(judged)

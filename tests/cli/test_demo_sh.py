@@ -351,7 +351,9 @@ def test_a_real_installation_runs(tmp_path: Path) -> None:
 
 
 def test_docs_invoke_the_program_as_demo_sh() -> None:
-    """The documented setup puts `masterless` on the PATH only on the hosts in deploy.md."""
+    """Examples must use `./demo.sh`, because only the setup in deploy.md puts `masterless` on the
+    PATH.
+    """
     pages = [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]
     assert len(pages) > 10
     text = "\n".join(page.read_text() for page in pages if page.name != "deploy.md")

@@ -96,7 +96,9 @@ def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> 
 def test_flooding_matches_the_figures_in_the_maelstrom_guide(
     topology: str, latency: int, messages: float, median: int, most: int
 ) -> None:
-    """This calibrates the runner against Maelstrom. Membership and digests add a few messages."""
+    """Calibrate the test runner against Maelstrom's published figures. Membership gossip and
+    anti-entropy digests add a few messages.
+    """
     result = figures(0, topology, given=True, latency=latency)
     broadcasts = result.verdicts["set-full"].notes["attempt-count"]
     assert isinstance(broadcasts, int)

@@ -60,7 +60,7 @@ def found(world: World, names: tuple[str, ...]) -> None:
 
 
 def stop(world: World, names: tuple[str, ...], *, forget: bool = True) -> None:
-    """Stop the nodes. With `forget`, also remove the identity from their disks."""
+    """Stop the nodes. With `forget`, also delete the cluster ID from their disks."""
     for name in names:
         world.kill(name)
         if forget:

@@ -126,7 +126,8 @@ def test_subscribers_receive_only_committed_changes() -> None:
     world.partition((runner,), tuple(n for n in ("n1", "n2", "n3") if n != runner))
     alone = world.ask(runner, RoomRequest("r", "call", b"3"))
     world.run(1)
-    # The new message is withheld, because the state isn't stored on a second disk yet.
+    # The third message isn't published yet, because the room's new state isn't stored on a second
+    # disk.
     assert told() == [b"1", b"2"]
     world.heal()
     world.until(lambda: alone in world.replies, 10, "an answer")

@@ -38,7 +38,9 @@ Plant = Callable[[], AbstractContextManager[None]]
 def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
     plant: Plant, faults: FaultsName, judge: str, known: int
 ) -> None:
-    """`known` is a seed that has detected the bug. Other seeds are tried if it doesn't."""
+    """Try the seed `known` first, because it has exposed the bug before, and then try
+    other seeds.
+    """
     for seed in (known, *range(1, SEEDS_MAX + 1)):
         with plant():
             sick = run_trial(draw_options(seed, faults, LASTING_US))

@@ -75,7 +75,8 @@ def test_write_stored_only_on_the_leaving_node_survives() -> None:
         assert put(world, "n3", b"alone%d" % i, b"v", w=1).replicas == ("n3",)
     world.heal()
     world.hosts[NodeId("n3")].disk.durable.hints.clear()
-    world.kill("n3")  # The restart discards the hints in memory, so that only the records remain.
+    # Restart n3 to discard its in-memory hints, so that only its stored records have the writes.
+    world.kill("n3")
     world.start("n3")
     world.until(world.agreed, 10, "one view")
     request = world.ask("n3", LeaveCommand())

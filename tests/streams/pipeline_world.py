@@ -61,14 +61,14 @@ def declare(world: World, spec: FlowSpec, at: str = "n1") -> None:
 
 
 def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:
-    """Return a running stage from whichever node runs it."""
+    """Return a pipeline stage from whichever node is running it."""
     found = [node.flows.stages.get((name, index)) for node in world.live()]
     (only,) = [each for each in found if each is not None]
     return only
 
 
 def rows(world: World, index: int, name: str = "quiz") -> list[StageRow]:
-    """Return all reported measurements of one stage."""
+    """Return all reported measurements of one pipeline stage."""
     told = [f for f in world.told(FlowMeasured) if f.flow == name]
     return [row for f in told for row in f.rows if row.index == index]
 

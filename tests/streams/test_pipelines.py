@@ -78,7 +78,7 @@ def test_every_item_is_accounted_for(way: Way) -> None:
     for _ in range(8):
         world.run(0.5)
         found = books.balance()
-        # Items in flight between nodes are in no stage.
+        # No pipeline stage counts the items that are in flight between nodes.
         assert 0 <= books.missing(found) <= 60
     world.run(40)
     found = books.balance()
@@ -219,7 +219,7 @@ def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None
 
 
 def closed(world: World) -> bool:
-    """Return whether the producer considers the next stage dead."""
+    """Return whether the producer considers the next stage of the pipeline dead."""
     outlet = stage(world, 0).outlet
     return outlet is not None and outlet.closed
 

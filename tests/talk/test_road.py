@@ -1,4 +1,4 @@
-"""Tests of the bundled deck's structure, duration and claims.
+"""Tests of the structure, duration and assertions (claims) of the bundled slide deck.
 
 The check runs the whole talk on simulated nodes, as `./demo.sh talk --check` does.
 """
@@ -33,7 +33,7 @@ STANDARD_TERMS = (
 
 
 def road() -> Deck:
-    """Parse the bundled deck as the stage does."""
+    """Parse the bundled slide deck in the same way as the `talk` command."""
     return open_deck(str(BUNDLED_DECK), measures=MEASURES, experiment_names=frozenset(PAIRS))
 
 

@@ -54,7 +54,9 @@ def carts(*hosts: NodeId, count: int = 12) -> tuple[NamedProcess, ...]:
 
 
 class ObservedCluster:
-    """Builds polls, and folds their facts. Tests change the attributes between polls."""
+    """A fake external cluster that generates poll results and builds a cluster view from them.
+    Tests change its attributes between polls.
+    """
 
     def __init__(self, names: Sequence[NodeId] = NAMES) -> None:
         self.names, self.down = names, set[NodeId]()
@@ -64,7 +66,7 @@ class ObservedCluster:
         self.overrides: dict[NodeId, dict[str, Any]] = {}
         """Fields of `PolledNode` that replace the defaults, by node."""
         self.fields: dict[str, Any] = {"named_processes": carts(*names)}
-        """Fields of `Poll`."""
+        """Additional fields to set on each generated `Poll`."""
         self.traits = SystemTraits(
             fixed_owners=True, complete_findings=True, checks_quorum=True, document_ids=True,
             internal_prefixes=("_",), empty_subcodes=("no-databases",),

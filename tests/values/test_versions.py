@@ -140,7 +140,8 @@ def test_actor_is_reused_only_for_the_same_stored_record_and_epoch() -> None:
 
 
 def test_reusing_an_actor_after_dropping_its_record_would_lose_a_write() -> None:
-    # Reusing an actor gives two writes the same dot (Riak's kv679). `actor_for_write` prevents this.
+    # Reusing a writer ID (actor) gives two writes the same version identifier (dot), as in Riak's
+    # bug kv679. `actor_for_write` prevents this.
     first = put(EMPTY, {}, "n1.5.1", b"first", "", 0)
     again = put(EMPTY, {}, "n1.5.1", b"second", "", 0)
     assert {s.value for s in merge(first, again).siblings} != {b"first", b"second"}

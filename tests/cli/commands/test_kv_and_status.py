@@ -269,7 +269,7 @@ def test_status_is_healthy_only_if_no_node_is_down() -> None:
 
 
 def test_status_names_every_node_that_makes_it_unhealthy() -> None:
-    """A node is listed even if the verdict omits it because no peer has a record of it."""
+    """`status` must name an unreachable node even if no peer has a membership record of it."""
     view = view_at(QUIET)
     n9 = NodeId("n9")
     told = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)

@@ -72,7 +72,8 @@ class Run:
             self.timeline.observe(self._differ.diff(poll), poll, self.now)
 
     def lab(self, payload: Payload) -> None:
-        self.now += 1  # The fold drops a fact that repeats a sequence number.
+        # Use a new sequence number, because `fold` ignores an event that repeats one.
+        self.now += 1
         fact = Fact(LAB, 1, self.now - START, self.now, self.now, payload)
         self.timeline.observe([fact], Poll(0, 0, {}), self.now)
 

@@ -41,7 +41,7 @@ def spec(way: Way) -> bytes:
 
 
 class Flooded:
-    """The state of one pipeline, folded from the facts of its three nodes."""
+    """The state of one pipeline, built from the events that its three nodes report."""
 
     def __init__(self, on: Stage, way: Way) -> None:
         self.on = on

@@ -21,7 +21,9 @@ SEEDS = range(1, 9)
 
 
 def first_broken(faults: FaultsName, known: int = 1) -> str:
-    """Return the first invariant that a seed violates. `known` is a seed that has violated one."""
+    """Run seeds until one violates an invariant, and return that invariant's name. The seed `known`
+    runs first, because it has caused a violation before.
+    """
     for seed in (known, *SEEDS):
         broken = run_trial(draw_options(seed, faults, 14 * SECOND, rooms=ROOMS)).broken
         if broken is not None:

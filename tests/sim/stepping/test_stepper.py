@@ -1,4 +1,8 @@
-"""Step mode, judged by the simulator's own packets, inputs and disks."""
+"""Tests of step mode, in which the user delivers, drops or holds each simulated message.
+
+The text that step mode displays is compared with the packets, node inputs and disk contents that
+the simulator actually had.
+"""
 
 from __future__ import annotations
 
@@ -254,7 +258,9 @@ class Witness:
     def check(
         self, sentence: str, before: dict[str, tuple[str, ...]], simulation: WatchedWorld
     ) -> int:
-        """Check every statement of a sentence, and return their number."""
+        """Check each statement in the description of a step against the recorded packets and the
+        disks, and return the number of statements checked.
+        """
         after, statements = on_disk(simulation), 0
         changed = {name for name in after if after[name] != before.get(name)}
         storing = re.findall(rf"{NODES} stored cat = (\w+(?: \| \w+)*)", sentence)
@@ -301,7 +307,7 @@ def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
     if free := [message for message in state.messages if not message.behind]:
         verbs: list[StepVerb] = ["deliver", "drop", "hold"]
         return rng.choice(free).command(rng.choices(verbs, (8, 1, 1))[0]).text
-    # A probe lets time pass, which a cluster without a master needs.
+    # A probe advances the simulated time, which a cluster needs in order to elect a new master.
     if (
         (roll < 0.25 or state.progress.startswith("failed"))
         and node != "n1"
@@ -312,7 +318,9 @@ def choose(rng: Random, simulation: WatchedWorld, state: StepState) -> str:
 
 
 def check_forecast(simulation: WatchedWorld, state: StepState) -> None:
-    """Perform the read that the forecast describes, compare its result, and undo it."""
+    """Perform the read whose result step mode predicts, check that the prediction was correct, and
+    undo the read.
+    """
     match = re.fullmatch(
         r'A read (with R=1 )?through .*(n\d) would return "(.*)"\.', state.forecast
     )

@@ -40,7 +40,9 @@ def each_of(lessons: Iterable[Lesson]) -> pytest.MarkDecorator:
 
 
 def assert_card_fits(state: LessonState, pages_max: int) -> None:
-    """Check the card at 80x24. A line of code must not wrap."""
+    """Check that a lesson step's text fits an 80x24 terminal in at most `pages_max` pages, and that
+    no line of code wraps.
+    """
     sections = card_sections(state)
     pages = paginate(sections, 76, 7 if state.step.view else 18)
     assert len(pages) <= pages_max, state.step.title

@@ -41,7 +41,8 @@ async def shown(host: str = "127.0.0.1") -> AsyncGenerator[tuple[AudiencePage, E
 
     async def run() -> None:
         while True:
-            # Copy the frame, because a real stage creates a new frame even when nothing has changed.
+            # Copy the frame, because the real slide display creates a new frame even when nothing
+            # has changed.
             easel.frame = easel.frame.copy()
             page_server.send_current_screen()
             await asyncio.sleep(1 / 30)

@@ -91,7 +91,7 @@ def _nothing(path: str) -> str:
 
 
 class Hand:
-    """A fake of the stage app that handles only the presenter's key presses."""
+    """A fake of the app that presents the talk. It handles only the presenter's key presses."""
 
     def __init__(self, performance: Performance) -> None:
         self.performance = performance
@@ -100,7 +100,7 @@ class Hand:
         self.pressed: list[tuple[PresenterCommand, int]] = []
 
     def press(self, do: PresenterCommand, slide: int = 0) -> None:
-        """Apply a key press in the same way as the talk's stage app."""
+        """Apply a key press in the same way as the app that presents the talk."""
         self.pressed.append((do, slide))
         match do:
             case "next":

@@ -89,7 +89,7 @@ async def test_audience_sees_the_stage_and_the_presenter_sees_a_preview(tmp_path
 
 
 async def small_on_the_presenters_page(lead: Page) -> None:
-    """Wait until the presenter's page has fetched and drawn the stage preview."""
+    """Wait until the presenter's page has fetched and drawn the preview of the current slide."""
     shown = "document.getElementById('picture')"
     await lead.until(f"!{shown}.hidden && {shown}.naturalWidth > 0 && {shown}.width > 200")
     before = await lead.evaluate(f"{shown}.src")

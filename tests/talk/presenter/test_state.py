@@ -1,4 +1,6 @@
-"""Tests of the presenter's state: cues, claims and timing against the plan and rehearsals."""
+"""Tests of the data in the presenter's view: scripted actions, slide assertions, and the elapsed
+time compared with the plan and with rehearsals.
+"""
 
 from __future__ import annotations
 

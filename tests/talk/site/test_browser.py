@@ -125,7 +125,7 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     await wait_for(page, f"{VERDICT}.includes('n3')")
     for screen, digit in TAB_DIGITS.items():
         await page.press(digit)
-        await asyncio.sleep(0.2)  # Any failure of the painter ends the app.
+        await asyncio.sleep(0.2)  # An exception while drawing the screen would stop the app.
         if screen == "plots":
             await wait_for(
                 page, f"/Latency/.test({SCREEN}) && /[\\u2801-\\u28ff]{{5}}/.test({SCREEN})"

@@ -51,7 +51,7 @@ class Board:
 
     @property
     def moment(self) -> StageMoment:
-        """The director's input: the current time and the conditions that are true."""
+        """The input for `Director`: the current time and the conditions that are true."""
         return StageMoment(
             self.now,
             lambda predicate: predicate.measure in self.true,
@@ -60,7 +60,7 @@ class Board:
         )
 
     def take(self, orders: Sequence[Order]) -> None:
-        """Record the commands that the director returned."""
+        """Record the commands that `Director` returned."""
         self.orders += orders
 
     def go(self, place: int = 0) -> None:
@@ -115,7 +115,7 @@ class Board:
 
     @property
     def prepares(self) -> list[Prepare]:
-        """The director's requests to prepare a cluster."""
+        """The commands with which `Director` has requested a cluster."""
         return [order for order in self.orders if isinstance(order, Prepare)]
 
     @property

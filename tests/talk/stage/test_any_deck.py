@@ -1,5 +1,5 @@
-"""Property tests that the director, which runs a deck's cues, never raises, hangs or injects a
-fault without a key press.
+"""Property tests that `Director`, the state machine that runs a slide deck, never raises an
+exception, hangs or injects a fault without a key press.
 """
 
 from __future__ import annotations
@@ -158,7 +158,7 @@ def test_the_same_inputs_give_the_same_orders(deck: Deck, inputs: list[str]) -> 
 
 
 def happens(board: Board, word: str) -> None:
-    """Apply one input."""
+    """Pass one input to the `Director`, such as a key press or the completion of an action."""
     match word.split():
         case ["space"]:
             board.space()

@@ -58,7 +58,7 @@ TICKS = st.lists(
 def results_per_tick(
     slide_claims: SlideClaims, ticks: list[tuple[int, int, float]]
 ) -> list[ClaimResult]:
-    """Return the result of the first claim after each tick."""
+    """Return the result of the slide's first assertion (claim) after each clock tick."""
     now, seq = BEGAN, 0
     judged: list[ClaimResult] = []
     for ms, crashes, stretch in ticks:
@@ -216,7 +216,9 @@ def test_claims_of_a_cue_that_never_ran_are_unknown() -> None:
 
 
 def answered(of_a_hundred: int, stretch: float) -> ClaimResult:
-    """Evaluate a claim of 95% availability on a machine that is `stretch` times slower."""
+    """Evaluate a slide's assertion of 95% availability on a machine that is `stretch` times slower
+    than normal.
+    """
     load = WorkloadCounted(0, 0, 0, 0, 0, SECOND, attempts=100, successes=of_a_hundred)
     kept = slide_claims(
         DeckClaim("answered", Predicate("availability", (), ">=", 95.0), "at", "end")

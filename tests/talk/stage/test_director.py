@@ -1,5 +1,5 @@
-"""Tests of the director, which runs a deck's cues: key presses, the order of cues, waits and
-backward navigation.
+"""Tests of `Director`, the state machine that runs a slide deck: key presses, the order of scripted
+actions (cues), waits and backward navigation.
 """
 
 from __future__ import annotations
@@ -40,7 +40,9 @@ SUSPECT = Wait(so("suspected"), 3 * SECOND)
 
 
 def on(*slides_: object, **kwargs: bool) -> Board:
-    """Return a test director on its first slide, with its cluster ready."""
+    """Return a test harness for a deck of these slides, at the first slide and with its cluster
+    ready.
+    """
     board = Board(deck(*slides_), **kwargs)  # type: ignore[arg-type]
     board.go()
     if board.director.preparing:
@@ -186,7 +188,7 @@ def test_clock_reset_does_not_confirm_a_skip() -> None:
     board = on(slide(1, cue(Hold()), need=FIVE), slide(2, cue(SUSPECT), need=ClusterSpec(nodes=3)))
     board.space()
     board.space()
-    board.now = 5 * SECOND  # A new simulation starts with an earlier clock.
+    board.now = 5 * SECOND  # The clock goes backward, as it does when a new simulation starts.
     board.prepared()
     board.passes()
     board.space()

@@ -19,7 +19,9 @@ from tui.view.model import ClusterView
 
 EMPTY = Evidence(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
 Row = tuple[str, Callable[[], stories.Looks], str, str, float | None]
-"""A test case: (measure, scenario, phase, operator, bound). A bound of None expects no value."""
+"""A test case: (metric name, scenario, phase of the scenario, comparison operator, bound). A bound
+of None means that the metric must have no value.
+"""
 ROWS: list[Row] = [
     ("views", stories.death, "quiet", "=", 1),
     ("views", stories.split, "apart", ">=", 2),

@@ -1,4 +1,6 @@
-"""Step mode in the dashboard: its keys, its commands and its screen."""
+"""Tests of the keyboard shortcuts, commands and screen of the dashboard's step mode, in which the
+user delivers or drops each simulated message.
+"""
 
 from __future__ import annotations
 

@@ -74,7 +74,7 @@ class Observation(NamedTuple):
         return Scene(self.view, self.poll.at)
 
     def home(self, width: int = 80) -> list[str]:
-        """Return the lines of the home screen. The verdict has the index 1."""
+        """Return the lines of the home screen. The line at index 1 is the health summary."""
         return home.paint(self.scene, width, 24 if width <= 80 else 36).lines()
 
     def diagnosis(self, width: int = 80) -> str:

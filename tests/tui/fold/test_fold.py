@@ -1,4 +1,6 @@
-"""Tests that the fold handles every kind of fact, regardless of order, duplicates and batching."""
+"""Tests that `fold`, which builds the cluster view, handles every type of node event (fact),
+regardless of order, duplicates and batching.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +59,7 @@ def fact(seq: int, payload: Payload, node: NodeId = N1, epoch: int = 7, at: int 
 
 
 def told(*payloads: Payload, node: NodeId = N1) -> ClusterView:
-    """Return the view after one node has reported these payloads."""
+    """Return the cluster view after one node has reported these events."""
     return fold(ClusterView(), [fact(seq, p, node) for seq, p in enumerate(payloads, 1)])
 
 
@@ -147,7 +149,9 @@ def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> N
 
 
 def shuffled(facts: list[Fact], random: Random, jitter_us: int) -> list[Fact]:
-    """Reorder facts as separate connections might. An observed fact stays with its subject's facts."""
+    """Reorder events as if each node's events arrived over a separate connection. The event that
+    reports a closed connection stays in order with the events of that connection's node.
+    """
     lag: dict[NodeId, int] = {}
     arrival: list[tuple[int, int, Fact]] = []
     for index, f in enumerate(facts):

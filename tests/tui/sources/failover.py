@@ -79,7 +79,7 @@ class Story:
         return incident
 
     def stages(self) -> dict[str, str]:
-        """Return the state of each displayed stage."""
+        """Return the state of each recovery stage that the dashboard displays."""
         shown = (self.record.stage(name) for name in self.record.rows)
         return {
             s.name: "skipped"

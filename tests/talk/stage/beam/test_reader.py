@@ -60,7 +60,7 @@ the heir did not: beam answers-in room-12 = all at end
 
 
 class Told:
-    """Output lines of BEAM nodes, and the view that is folded from them."""
+    """Output lines of BEAM nodes, and the cluster view that is built from them."""
 
     def __init__(self) -> None:
         self.reader = BeamOutputParser()

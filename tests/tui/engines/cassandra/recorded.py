@@ -74,7 +74,7 @@ class Recorded:
         """The tables whose queries get no response."""
         self.disallowed_levels: set[int] = set()
         self.listed: list[str] = []
-        """The nodes whose addresses are listed in addition to that of the first node."""
+        """Additional seed nodes to pass to the adapter, besides the first node."""
         self.errors: dict[str, tuple[int, str]] = {}
         """The error code and message for a table, or for "login"."""
         self.requests: list[tuple[int, bytes]] = []

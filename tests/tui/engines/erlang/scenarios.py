@@ -31,7 +31,8 @@ SLOW_SERVER = replace(SERVER, queue=30_000, consumed_per_s=10.0, queue_not_shrin
 
 
 def node(name, *, disconnected=(), mnesia_nodes=(), **fields):
-    """Return the responses of a node that is connected to all but `disconnected`.
+    """Return the responses of a node that is connected to every peer except those in
+    `disconnected`.
 
     `mnesia_nodes` are the nodes where Mnesia runs, and `fields` replace fields of the result.
     """

@@ -16,7 +16,9 @@ TICK = 250_000
 
 
 class Watched:
-    """Two members that list each other as alive, and the log lines of n1 about n2."""
+    """Two Serf members that list each other as alive, although n1 has logged that it
+    suspects n2.
+    """
 
     def __init__(self) -> None:
         self.differ, self.view = PollDiffer(1), ClusterView()

@@ -23,7 +23,9 @@ def done() -> Incident:
 
 
 def earlier(share: float, ago_s: int, fault: str = "kill") -> Incident:
-    """Return the incident with its stages scaled by `share`, `ago_s` seconds earlier."""
+    """Return a copy of n4's incident that began `ago_s` seconds earlier, and whose recovery stages
+    take `share` times as long.
+    """
     model, shift = done(), ago_s * SECOND
     began = model.began - shift
 
@@ -45,7 +47,7 @@ THREE = (earlier(0.5, 400), earlier(1.5, 300), earlier(2.0, 200))
 
 
 def row(scene: Scene, number: int, width: int = 120, height: int = 36) -> str:
-    """Return a stage's row of the chart."""
+    """Return the chart row of the recovery stage with this number."""
     lines = paint(scene, width, height).lines()
     (line,) = [line for line in lines if line.startswith(f"│ {number} ")]
     return line

@@ -1,4 +1,4 @@
-"""Tests of clusters with masters: the folded state, the verdict and the screens."""
+"""Tests of clusters with masters: the cluster view, the health summary and the screens."""
 
 from __future__ import annotations
 

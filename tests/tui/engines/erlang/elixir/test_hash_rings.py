@@ -49,7 +49,9 @@ class Application:
         return await self.cluster.node(name, *options, script_returns=True)
 
     async def restart_slowly(self, node):
-        """Kill a node, and start it with an application that waits for `boot ! finish`."""
+        """Kill a node, and restart it with a boot that blocks until the test evaluates `boot !
+        finish`.
+        """
         node.process.kill()
         await node.process.wait()
         return await self.node(node.name, f"{RING}:await_boot()")

@@ -340,7 +340,9 @@ async def test_masters_that_stop_together_are_one_finding() -> None:
 
 @pytest.mark.parametrize("variant", outages.new_node_at_master_address.variants)
 async def test_new_node_at_a_masters_address_is_stopped_first(variant: str) -> None:
-    """A replica that is resumed first would copy the new node, which is empty."""
+    """The advice must stop the new node first. If the replica were resumed first, it would
+    replicate from the new node, which is empty.
+    """
     seen = await outages.new_node_at_master_address.last(variant)
     finding = seen.finding
     assert finding.subcode.endswith("address-taken-stop-new-node")
