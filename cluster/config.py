@@ -29,7 +29,7 @@ limit and the next are constants, because all replicas must apply the same limit
 REPEAT_RECEIPTS_MAX: Final = 1_024
 """Number of receipts of repeated writes that a key's record keeps in addition."""
 ARCHIVED_RECEIPTS_MAX: Final = 65_536
-"""Number of receipts that a node keeps in memory after its records have dropped them."""
+"""Default of `DataConfig.archived_receipts_max`."""
 ROOM_REPLIES_MAX: Final = 256
 """Number of replies that a running room keeps in memory for repeated calls."""
 ROOM_REPLY_BYTES_MAX: Final = 1_024
@@ -285,6 +285,8 @@ class DataConfig(Struct, frozen=True):
     miss a write that only fallback nodes have stored. A higher value makes reads of missing keys
     more expensive.
     """
+    archived_receipts_max: int = ARCHIVED_RECEIPTS_MAX
+    """Maximum number of receipts that a node keeps in memory after its records have dropped them."""
 
 
 class RepairConfig(Struct, frozen=True):

@@ -92,6 +92,7 @@ from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import Address, Claim, NodeId
+from cluster.values.receipts import ReceiptArchive
 from cluster.values.room_jobs import WorkerReport
 from cluster.values.versions import Record
 
@@ -120,7 +121,8 @@ class Node:
         placement = self.placement = Placement(out, config, members)
         hints = self.hints = Hints(out, config.data, members, placement, records)
         self.reaped_keys = ReapedKeys(out, config.reap, records)
-        replica = self.replica = Replica(out, records, placement, hints, self.reaped_keys)
+        archive = ReceiptArchive(config.data.archived_receipts_max)
+        replica = self.replica = Replica(out, records, placement, hints, self.reaped_keys, archive)
         self.coordinator = Coordinator(out, config.data, config.ring, members, placement, replica)
         self.policy = self.coordinator.policy = create_policy(
             out, members, self.coordinator, records, rng

@@ -208,7 +208,7 @@ class MasterWrites:
         self.serves = False
         self._writes: dict[int, _PendingWrite] = {}
         self._keys: dict[bytes, _PendingKey] = {}
-        self._archive = ReceiptArchive()
+        self._archive = ReceiptArchive(config.archived_receipts_max)
         """Receipts that records dropped in this term. Those of an earlier term could belong to
         writes that were never committed.
         """
@@ -220,7 +220,8 @@ class MasterWrites:
     def start_term(self, term: int, seq: int = 1) -> None:
         """Start a new term as master. Sequence numbers up to `seq` are already in use."""
         self.term, self.seq, self.round, self.serves = term, seq, 0, False
-        self._writes, self._keys, self._archive = {}, {}, ReceiptArchive()
+        self._writes, self._keys = {}, {}
+        self._archive.clear()
 
     def end_term(self) -> None:
         """Discard the pending writes when this node steps down. Their outcome is unknown."""
@@ -283,7 +284,8 @@ class MasterWrites:
             if term != self.term:
                 return
             if error:
-                op.last_error, self._archive = error, ReceiptArchive()
+                op.last_error = error
+                self._archive.clear()
                 if (write := self._writes.pop(op.number, None)) is not None:
                     self._finish_write(write, committed=False)
                 self.on_refused(error)

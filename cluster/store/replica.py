@@ -131,13 +131,14 @@ class Replica:
         placement: Placement,
         hints: Hints,
         reaped_keys: ReapedKeys,
+        archive: ReceiptArchive | None = None,
     ) -> None:
         self._out = out
         self._records = records
         self._placement = placement
         self._hints = hints
         self._reaped_keys = reaped_keys
-        self._archive = ReceiptArchive()
+        self._archive = archive or ReceiptArchive()
         self._serial = 0
         self._retired_serial = 0
         """Highest retired actor serial. Retired actors create no more versions (see

@@ -145,8 +145,13 @@ class ReceiptArchive:
     forgets the oldest receipt of the key that was written least recently.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, capacity: int = ARCHIVED_RECEIPTS_MAX) -> None:
+        self._capacity = capacity
         self._keys: OrderedDict[bytes, OrderedDict[bytes, Receipt]] = OrderedDict()
+        self._count = 0
+
+    def clear(self) -> None:
+        self._keys.clear()
         self._count = 0
 
     def archive_dropped(self, key: bytes, before: Receipts, after: Receipts) -> None:
@@ -164,7 +169,7 @@ class ReceiptArchive:
         for receipt in dropped:
             self._count += receipt.write not in archived
             archived[receipt.write] = receipt
-        while self._count > ARCHIVED_RECEIPTS_MAX:
+        while self._count > self._capacity:
             oldest_key, oldest = next(iter(self._keys.items()))
             oldest.popitem(last=False)
             self._count -= 1

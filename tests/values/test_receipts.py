@@ -13,7 +13,6 @@ import msgspec
 import pytest
 
 from cluster.config import DEMO, RECEIPTS_MAX, REPEAT_RECEIPTS_MAX
-from cluster.values import receipts as receipts_module
 from cluster.values.crdt import SetAdd, SetRemove
 from cluster.values.receipts import (
     Receipt,
@@ -110,9 +109,8 @@ def test_record_keeps_a_bounded_number_of_receipts() -> None:
     assert trim_receipts(repeated) == repeated[-REPEAT_RECEIPTS_MAX:]
 
 
-def test_full_archive_forgets_its_oldest_receipts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(receipts_module, "ARCHIVED_RECEIPTS_MAX", 4)
-    archive, receipts = ReceiptArchive(), numbered(RECEIPTS_MAX + 10)
+def test_full_archive_forgets_its_oldest_receipts() -> None:
+    archive, receipts = ReceiptArchive(4), numbered(RECEIPTS_MAX + 10)
     kept = trim_receipts(receipts)
     archive.archive_dropped(b"k", receipts, kept)
     assert [n for n in range(1, 12) if archive.find(b"k", kept, derive_write_id(n))] == [

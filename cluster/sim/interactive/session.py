@@ -99,6 +99,8 @@ members several times per second uses about one core.
 """
 TRACED_PER_S: Final = 300
 """Approximate total number of traced messages per second across all nodes."""
+ARCHIVED_RECEIPTS: Final = 256
+"""Size of each node's receipt archive. With the default size, memory would grow for hours."""
 HARMLESS: Final[frozenset[LastingFault]] = frozenset({"join", "leave"})
 SLICE_US: Final = (1 * MS, 250 * MS)
 """Minimum and maximum simulated time between two checks of the real clock."""
@@ -351,10 +353,11 @@ def config_for_cluster(
         traced_messages_per_s=max(2, TRACED_PER_S // nodes),
     )
     founders = tuple(node_names(nodes)) if kind != "masterless" else ()
+    data = replace(profile.data, read_quorum=replicas // 2 + 1, write_quorum=replicas // 2 + 1)
     return replace(
         profile,
         ring=RingConfig(partitions=partitions, replicas=replicas),
-        data=replace(profile.data, read_quorum=replicas // 2 + 1, write_quorum=replicas // 2 + 1),
+        data=replace(data, archived_receipts_max=ARCHIVED_RECEIPTS),
         observe=observe,
         architecture=ArchitectureConfig(kind=kind, founders=founders),
     )

@@ -274,3 +274,15 @@ def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
     assert theatre.handle_command(ManualFault("lose", "0")).rejection == "nothing-to-undo"
     assert theatre.handle_command(ManualFault("lose", "91")).rejection == "out-of-range"
     assert theatre.handle_command(ManualFault("lose", "half")).rejection == "not-a-number"
+
+
+def test_a_long_run_keeps_no_growing_history(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.sim.clients.quiz.KEYS_MAX", 1)
+    monkeypatch.setattr("cluster.sim.interactive.session.ARCHIVED_RECEIPTS", 2)
+    session = WatchSession(Setup(seed=1, nodes=5, rooms=0))
+    play(session, START + 9 * SECOND)
+    play(session, START + 9 * SECOND)
+    world = session.simulation.world
+    nodes = [host.node for host in world.hosts.values() if host.node is not None]
+    assert max(node.replica._archive._count for node in nodes) == 2
+    assert world.marks == []
