@@ -420,7 +420,8 @@ class FaultEpisodeInjector:
         if host.halted is not None and host.halted.older_copy:
             self._mark_for_restored_start(name)
         self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
-        self._emit_process_state(name, "running")
+        if host.node is not None:  # A node can refuse to start.
+            self._emit_process_state(name, "running")
         self._update_pause(name)
 
     def _mark_for_restored_start(self, name: str) -> None:
@@ -474,10 +475,10 @@ class FaultEpisodeInjector:
         direction = "out" if episode.kind == "cut" and not episode.amount else "both"
         subject, peers = NodeId(episode.subject), self._peers(episode)
         self._world.emit(FaultInjected(episode.kind, subject, peers, direction=direction))
-        self._update_links()
+        self.update_links()
 
     def heal_link_fault(self, episode: Episode) -> None:
-        self._update_links()
+        self.update_links()
         self._emit_healed(episode.kind, episode.subject, self._peers(episode))
 
     def _peers(self, episode: Episode) -> tuple[NodeId, ...]:
@@ -517,7 +518,7 @@ class FaultEpisodeInjector:
                 self._record_data_loss(episode.subject, "rot", key)
         self._emit_injected("rot", episode.subject)
 
-    def _update_links(self) -> None:
+    def update_links(self) -> None:
         """Recompute the state of all network links from the active faults."""
         network = self._world.network
         network.heal()

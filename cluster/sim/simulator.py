@@ -30,7 +30,7 @@ from cluster.effects import (
     Send,
     SetTimer,
 )
-from cluster.facts import Fact, Payload
+from cluster.facts import Fact, Payload, ProcessObserved
 from cluster.inputs import (
     Booted,
     CorruptionFound,
@@ -575,6 +575,7 @@ class World:
                 host.disk.crash(committed=True)
                 host.disk.epoch = max(host.disk.epoch, effect.newer_epoch)
                 self._on_process_exit(host, silent=False)
+                self.emit(ProcessObserved(host.name, "gone", host.boots, host.http_address))
 
     def _reply(self, host: Host, request: RequestId, response: Response) -> None:
         pending = self._pending_requests.pop(request, None)

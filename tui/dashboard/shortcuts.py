@@ -26,6 +26,7 @@ from tui.dashboard.state import DashboardState
 from tui.keys import BY_ACTION, Host, is_available, start_target, undo_order
 from tui.names import SCREEN_TITLES, Action
 from tui.recording.playback import Move
+from tui.status.state.system import engine_info
 
 NOTHING_TO_COPY: Final = "Nothing is selected. Press ↓ to select a node."
 MOVES: Final[dict[Action, Move]] = {move: move for move in get_args(Move)}
@@ -137,7 +138,11 @@ class Shortcuts:
         if action == "find_anywhere":
             self.find_key()
         elif action == "applications" and self.state.selection.screen != "applications":
-            self.state.show_notice("The list of applications is available only for Erlang nodes.")
+            self.state.show_notice(
+                "The list of applications is available only for Erlang nodes."
+                if engine_info(self.feed.view)
+                else "To open the tutorial, run the demo or the learn command."
+            )
 
     def move_in_time(self, action: Action) -> None:
         if action == "live" and self._replay.leave(self.feed.playback):

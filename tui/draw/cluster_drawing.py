@@ -214,9 +214,8 @@ class _ClusterPainter:
         """Write the shares of one-row nodes next to their names, unless any of them has no room."""
         places: list[tuple[NodeBox, Box]] = []
         # In a low picture, the shares would crowd the names of the ranges, or the walls.
-        if len(self.nodes) > _NAMED_MAX or (
-            (self.drawing.ranges or self.walls) and self.frame.height < 20
-        ):
+        rows_min = 20 if self.drawing.ranges else 18 if self.walls else 0
+        if len(self.nodes) > _NAMED_MAX or self.frame.height < rows_min:
             return
         for node in (node for node in self.nodes if node.share):
             if (area := self.areas.get(node.name)) is None or area.height > 1:

@@ -215,7 +215,8 @@ def draw_ring(
         nearest = bisect_left(turns, (partition + 0.5) / len(arcs)) % len(cells)
         if arcs[partition].priority > shown[nearest].priority:
             shown[nearest] = arcs[partition]
-    dots_min = _SEGMENT_DOTS_MIN if all(arc.weight == "full" for arc in arcs) else _MARKED_DOTS_MIN
+    is_solid = all(arc.weight in ("full", "half") for arc in arcs)
+    dots_min = _SEGMENT_DOTS_MIN if is_solid else _MARKED_DOTS_MIN
     dots_min *= 1 if glyphs == "braille" else 3  # Other glyph sets can leave out only whole cells.
     is_cut = 1 < len(segments) <= tau * band.radius / dots_min
     kept = _segment_dots(band, tuple(segment.start for segment in segments)) if is_cut else {}

@@ -62,6 +62,7 @@ from cluster.values.members import MemberState, NodeId, natural_order
 from tui.fold.draft import ViewDraft
 from tui.fold.observed import Observation, observation_phrase
 from tui.status.state.legacy_findings import upgrade
+from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import traits_of
 from tui.status.text.event_log import WAYS, fault_sentence, slots_phrase, transport_fault_text
 from tui.status.text.external_systems import trouble_text
@@ -238,6 +239,10 @@ def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) ->
             before.incident_log.lives.node(fact.node).table, payload.ring, fact.node
         )
     text = f"switched to a ring of {counted(len(payload.ring.members), 'node')}"
+    if before.incident_log.lives.node(fact.node).ring_members == (fact.node,):
+        # A new node starts with a ring of its own, whose partitions have no data to release.
+        owned = partitions_by_node(payload.ring).get(fact.node, ())
+        return Phrase(f"{text}, in which it owns {counted(len(owned), 'partition')}")
     if payload.gained:
         text += f", gaining {counted(payload.gained, 'partition')}"
     if payload.lost:

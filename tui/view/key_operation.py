@@ -20,7 +20,7 @@ VALUE_CHARS_MAX: Final = 200
 StaleCause = Literal["sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost"]
 STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
     "sloppy-quorum": (
-        "a fallback counted in the quorum",
+        "a fallback counted in a quorum",
         "A sloppy quorum counts fallback nodes, so two quorums needn't share a node.",
     ),
     "rings-differ": (

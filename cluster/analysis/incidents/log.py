@@ -250,7 +250,7 @@ def _reported_sides(incidents: tuple[Incident, ...], cluster: ObservedCluster, f
             return sides_by_faults(cluster)
         case FaultInjected(kind="isolate", subject=name) if cluster.node(name).external:
             return sides_by_faults(cluster)  # The opinions of such nodes never open a split.
-        case FaultInjected(kind="isolate") | FaultHealed() if is_split:
+        case FaultInjected(kind="isolate") | FaultHealed() | NodeStarted() if is_split:
             return sides_by_faults(cluster)
         case MemberChanged(claim=claim) if claim.state is not MemberState.DEAD:
             return ()

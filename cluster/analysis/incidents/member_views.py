@@ -146,6 +146,8 @@ class ObservedNode(Struct, frozen=True):
     """The master that no other node can replace, in the architectures that have one."""
     external: bool = False
     """Whether the node belongs to an external system."""
+    replica_counts: dict[NodeId, int] = {}
+    """Number of replicas that each member has, or last had, in this node's ring."""
 
 
 _UNKNOWN: Final = ObservedNode()
@@ -329,7 +331,7 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
                 )
             )
         case _:
-            return _apply_node_fact(cluster, fact, payload)
+            return _apply_node_fact(_place_new_node(cluster, fact), fact, payload)
 
 
 def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
@@ -379,6 +381,24 @@ def _apply_external_fact(
             since = node.present_since if node.present else fact.at
             node = replace(node, present=True, present_since=since)
             return cluster.with_node(payload.subject, node)
+
+
+def _place_new_node(cluster: ObservedCluster, fact: Fact) -> ObservedCluster:
+    """Add a node that starts during a partition to the side that the fault lists as its peers."""
+    name, payload = fact.node, fact.payload
+    if not cluster.faults or cluster.node(name).epoch:
+        return cluster
+    started_at = payload.started_at if isinstance(payload, SnapshotTaken) else fact.at
+    return cluster.with_faults(
+        tuple(
+            replace(fault, peers=(*fault.peers, name))
+            if fault.kind == "partition"
+            and fault.at < started_at
+            and name not in (fault.subject, *fault.peers)
+            else fault
+            for fault in cluster.faults
+        )
+    )
 
 
 def _apply_node_fact(cluster: ObservedCluster, fact: Fact, payload: FromNode) -> ObservedCluster:
@@ -456,6 +476,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
     return replace(
         node,
         ring_members=payload.ring.members,
+        replica_counts=_updated_replica_counts(node, payload.ring),
         architecture=payload.architecture,
         fixed_master=payload.followed_master.master if is_fixed else NodeId(""),
         external=payload.engine_info is not None,
@@ -470,6 +491,13 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         table=payload.ring if payload.ring.led else None,
         led_partitions=count_led_partitions(payload.ring) if payload.ring.led else {},
     )
+
+
+def _updated_replica_counts(node: ObservedNode, ring: RingTable) -> dict[NodeId, int]:
+    if ring.led or (ring.digest == node.ring and node.replica_counts):
+        return node.replica_counts
+    counts = Counter(ring.members[owner] for owners in ring.owners for owner in owners)
+    return {**node.replica_counts, **counts}
 
 
 def count_led_partitions(table: RingTable) -> Counter[NodeId]:
@@ -497,6 +525,7 @@ def find_replacement_masters(before: RingTable | None, after: RingTable) -> dict
 def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode:
     ring = payload.ring
     pending = node.pending_partitions + payload.gained
+    node = replace(node, replica_counts=_updated_replica_counts(node, ring))
     node = replace(node, ring=ring.digest, ring_members=ring.members, pending_partitions=pending)
     if not ring.led:
         return node

@@ -140,7 +140,7 @@ def _update_rebuild(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
         return
     update.begin_stage("rebuilt", max(at, update.incident.began), first)
     if isinstance(update.fact.payload, PartitionFilled):
-        update.set_stage_count("rebuilt", update["rebuilt"].count + 1)
+        update.count_rebuilt_replica()
     side = [c for c in crossings if not update.incident.separates(c.observer, first)]
     lagging = {c.observer for c in side if c.name in cluster.node(c.observer).ring_members}
     filling = {c.observer for c in side if cluster.node(c.observer).pending_partitions}

@@ -73,7 +73,7 @@ def _update_recovery_stages(update: IncidentUpdate) -> None:
 def _update_stage_counts(update: IncidentUpdate) -> None:
     payload = update.fact.payload
     if isinstance(payload, PartitionFilled) and update["rebuilt"].open:
-        update.set_stage_count("rebuilt", update["rebuilt"].count + 1)
+        update.count_rebuilt_replica()
     elif (
         isinstance(payload, HintsDelivered)
         and payload.target == update.subject

@@ -139,6 +139,19 @@ class IncidentUpdate:
         if self.stages[name].count != number:
             self._store_stage(replace(self.stages[name], count=number))
 
+    def count_rebuilt_replica(self) -> None:
+        """Count the transfer that the current fact reports, up to the number of replicas that the
+        subjects had. A ring change also moves a few replicas only to balance the load.
+
+        In a split, the subjects keep their own ring, which tells that number.
+        """
+        lost = 0
+        for name in self.incident.subjects:
+            reporter = name if self.incident.sides else self.fact.node
+            lost += self.cluster.node(reporter).replica_counts.get(name, 0)
+        if not 0 < lost <= self.stages["rebuilt"].count:
+            self.set_stage_count("rebuilt", self.stages["rebuilt"].count + 1)
+
     def wait_for_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:
         count = sum(self.cluster.node(node).pending_partitions for node in receivers)
         subject = format_names_with_verb(list(receivers), "is", "are")

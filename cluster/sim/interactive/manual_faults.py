@@ -174,6 +174,8 @@ class ManualFaults:
             )
         while f"n{number}" in self._world.hosts:
             number += 1
+        self._world.host(f"n{number}")
+        self._faults.update_links()  # The new node must not connect the sides of a split.
         self._begin("join", f"n{number}")
         lossy = next((e for e in self._faults.active_episodes() if e.kind == "loss"), None)
         if lossy is not None:

@@ -26,6 +26,7 @@ from tui.screens.panels.members_table import hint_count, summarize_members
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.stages import displayed_incident, incident_stages, stage_count_texts
 from tui.screens.registry import paint_screen
+from tui.status.health.findings import assess_health
 
 DETECTION_US: Final = 5 * SECOND
 """The time within which the nodes detect a fault, or its end."""
@@ -34,6 +35,7 @@ HINTS_SLACK: Final = 3
 KEY_PRESS_CHANCE: Final = 0.04
 PAINT_CHANCE: Final = 0.12
 PAINTED: Final[tuple[ScreenName, ...]] = ("home", "ring", "recovery")
+MISSING_REPLICAS: Final = [("replicas-reduced", f"{n}-missing") for n in ("one", "several")]
 Faults = Iterator[str]
 
 
@@ -138,6 +140,9 @@ def stages(run: Run, scene: Scene) -> Faults:
     amount, noun = [*stage_count_texts(rebuilt)[0].split(), "", ""][:2]
     if noun == "partitions" and int(amount.replace(",", "")) > config.ring.partitions:
         yield f"{amount} partitions are copied on a ring of {config.ring.partitions}"
+    lost = sum(run.load_before(incident.began).get(name, 0) for name in incident.subjects)
+    if len(scene.view.incidents) == 1 and rebuilt.count > lost > 0:
+        yield f"{rebuilt.count} replicas are rebuilt, but only {lost} were lost"
     if len(run.world.hosts) <= config.ring.replicas and not rebuilt.count:
         yield "Re-replicate is promised, but no node is left to take a replica"
     is_idle = not any(n.receiving for t in run.last(2 * SECOND) for n in t.running.values())
@@ -152,6 +157,15 @@ def one_incident_per_split(run: Run, scene: Scene) -> Faults:
         subjects = [i.subject for i in scene.view.incidents if not i.ended and i.subject in healthy]
         if len(subjects) > 1:
             yield f"one split is told as the failures of {subjects}"
+
+
+def headline(run: Run, scene: Scene) -> Faults:
+    counts_missing = any(
+        (finding.code, finding.subcode) in MISSING_REPLICAS
+        for finding in assess_health(scene.view, scene.now).line
+    )
+    if counts_missing and run.lasting_split() and not run.has_stopped_a_node():
+        yield "the headline tells a split as missing replicas"
 
 
 def no_write_lost(run: Run, scene: Scene) -> Faults:
@@ -227,7 +241,7 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
 
 CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
     node_states, ring_health, replica_counts, hint_counts, stages, one_incident_per_split,
-    no_write_lost, painted_figures, footer_keys,
+    headline, no_write_lost, painted_figures, footer_keys,
 )  # fmt: skip
 
 

@@ -118,6 +118,14 @@ class Run:
         """Return the nodes that haven't run at any moment of this time."""
         return {*self.world.hosts}.difference(*(truth.running for truth in self.last(span_us)))
 
+    def has_stopped_a_node(self) -> bool:
+        return any(truth.running.keys() != self.world.hosts.keys() for truth in self.truths)
+
+    def load_before(self, at: int) -> dict[NodeId, int]:
+        """Return the number of replicas that each running node had just before this time."""
+        running = next((t.running for t in reversed(self.truths) if t.at < at), {})
+        return {name: node.ring.load().get(name, 0) for name, node in running.items()}
+
     def is_calm(self, span_us: int) -> bool:
         """Return whether the same nodes have run without any fault for this time."""
         truths = self.last(span_us)

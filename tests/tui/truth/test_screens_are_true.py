@@ -2,15 +2,24 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 import pytest
 from msgspec.structs import replace
 
-from cluster.config import SECOND, ArchitectureName
+from cluster.config import MS, SECOND, ArchitectureName
 from cluster.sim.faults import Episode
-from cluster.sim.interactive.commands import ManualFault
-from tests.tui.truth.checks import false_statements, press
+from cluster.sim.interactive.commands import ManualFault, Setup
+from tests.tui.truth.checks import false_statements, node_states, press
 from tests.tui.truth.run import FAULTS_US, Run, setup_of
+from tui.fold.fold import fold
 from tui.footer import footer_actions
+from tui.scene import Scene
+from tui.screens.panels.cluster_picture import summarise
+from tui.screens.panels.stages import incident_stages
+from tui.status.health.cluster_state import cluster_state
+from tui.status.health.findings import findings
+from tui.status.health.situation import FRESH_US
 
 
 def run_of(architecture: ArchitectureName, nodes: int, episode: Episode) -> Run:
@@ -50,3 +59,60 @@ def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
     (label,) = (a.labels[0] for a in footer_actions(scene, "home") if a.actions == ("undo",))
     assert label == "heal"
     assert not list(press(run, scene, "undo", label))
+
+
+@pytest.mark.slow
+def test_node_that_refuses_to_start_is_not_shown_as_alive() -> None:
+    run = Run(replace(setup_of(99), rooms=0, answers_per_s=0))
+    for scene in takewhile(lambda _: run.elapsed_s <= 3, run.scenes()):
+        assert not list(node_states(run, scene))
+    assert run.world.host("n2").halted
+
+
+@pytest.mark.slow
+def test_start_and_join_are_not_told_as_failures() -> None:
+    run = Run(Setup(1, 5, rooms=0, answers_per_s=0))
+
+    def states_during(span_us: int) -> set[str]:
+        states = set[str]()
+        for _ in range(span_us // (20 * MS)):
+            run.world.run(run.world.now + 20 * MS)
+            run.view = fold(run.view, run.simulation.take_facts())
+            scene = Scene(run.view, run.world.now)
+            states.add(state := cluster_state(scene.view, scene.now))
+            assert state != "STARTING" or summarise(scene).status_role != "bad"
+            assert "replicas-reduced" not in {f.code for f in findings(scene.view, scene.now)}
+        return states
+
+    assert states_during(1_500 * MS) == {"STARTING", "HEALTHY"}
+    run.world.run(run.world.now + FRESH_US)
+    run.simulation.act(ManualFault("add"))
+    assert states_during(SECOND) == {"DEGRADED", "HEALTHY"}
+
+
+@pytest.mark.slow
+def test_node_added_during_a_split_joins_one_side() -> None:
+    run = Run(Setup(1, 5, duration_us=9 * SECOND, rooms=0, answers_per_s=0))
+    for scene in takewhile(lambda _: run.elapsed_s < 9, run.scenes()):
+        if run.elapsed_s == 0.5:
+            run.simulation.act(ManualFault("partition", "n1,n2"))
+        elif run.elapsed_s == 5:
+            run.simulation.act(ManualFault("add"))
+        elif run.elapsed_s > 5:
+            (split,) = scene.view.incidents
+            assert not split.stage("back").began
+            assert {*map(frozenset, split.sides)} == run.truth().sides
+            assert cluster_state(scene.view, scene.now) == "NETWORK SPLIT"
+    assert any("in which it owns" in line.text for line in run.view.events if line.node == "n6")
+
+
+@pytest.mark.slow
+def test_killed_master_of_one_side_needs_a_failover() -> None:
+    run = Run(Setup(1, 5, "calm", 10 * SECOND, 0, "failover", answers_per_s=0))
+    scenes = run.scenes()
+    for fault, until_s in (ManualFault("partition", "n1,n2"), 7), (ManualFault("kill", "n1"), 9):
+        next(scenes)
+        run.simulation.act(fault)
+        scene = next(scene for scene in scenes if run.elapsed_s >= until_s)
+    stages = incident_stages(scene, scene.view.incidents[-1])
+    assert [stage.witness for stage in stages if stage.name == "promoted"] == ["n2"]

@@ -1,7 +1,8 @@
 """The Events panel and the Events tab.
 
 The panel summarizes the log: it merges the reports of several nodes and keeps the most informative rows.
-The tab shows that summary together with every single report, and marks the reports about the selected node.
+The tab lists all merged rows, or the single reports that match a filter, and marks the rows about the
+selected node.
 """
 
 from __future__ import annotations
@@ -11,7 +12,6 @@ from typing import Final
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
-from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
@@ -24,22 +24,12 @@ from tui.view.format import NAME, counted, duration
 from tui.view.memo import IdentityCache
 from tui.view.model import EVENTS_MAX, EventLine
 
-SIDE_BY_SIDE_WIDTH: Final = 170
-SUMMARY_WIDTH: Final = 72
-SUMMARY_MIN_BODY: Final = 16
-"""Rows from which the tab has room for the summary above the reports."""
 _FAULT_NOUNS: Final = {"kill": "kill", "partition": "split", "pause": "pause"}
 _HIGHLIGHTS: Final[IdentityCache[list[EventRow]]] = IdentityCache(8)
 
 
 def paint_events_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the most informative recent events. During an incident, times are offsets from its start."""
-    _paint_summary(frame, scene, box, "Events", "events")
-
-
-def _paint_summary(
-    frame: Frame, scene: Scene, box: Box, title: str, tab: ScreenName | None
-) -> None:
     rows, count, incident = merged_event_rows(scene), box.height - 2, recent_incident(scene)
     origin = incident.began if incident is not None else 0
 
@@ -50,7 +40,7 @@ def _paint_summary(
 
     shown = _HIGHLIGHTS.get(rows, (count, origin), select_highlights)
     status = [f"since the {_FAULT_NOUNS.get(incident.fault, 'failure')}"] if incident else []
-    inner = paint_panel(frame, box, title, tab=tab, status=status)
+    inner = paint_panel(frame, box, "Events", tab="events", status=status)
     paint_rows(frame, scene, inner, shown, origin=origin)
     if not shown:
         _paint_empty_message(frame, scene, inner)
@@ -65,47 +55,46 @@ def _paint_empty_message(frame: Frame, scene: Scene, box: Box) -> None:
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     paint_chrome(frame, scene, "events")
-    reports = body_box(width, height)
-    if width >= SIDE_BY_SIDE_WIDTH:
-        summary, reports = reports.split_left(SUMMARY_WIDTH)
-        _paint_summary(frame, scene, summary, "Summary", None)
-    elif reports.height >= SUMMARY_MIN_BODY:
-        summary, reports = reports.split_top(reports.height // 3)
-        _paint_summary(frame, scene, summary, "Summary", None)
-    _paint_log_lines(frame, scene, reports)
+    _paint_log(frame, scene, body_box(width, height))
     return frame
 
 
-def _paint_log_lines(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw one row for each line of the log, newest last, scrolled back by `scene.scroll`."""
+def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the rows of the log, newest last, scrolled back by `scene.scroll`."""
     known = [line for line in scene.view.events if line.at <= scene.now]
-    lines = filtered_lines(scene, known)
+    by_user = user_injects_faults(scene)
+    if scene.filter:
+        lines = filtered_lines(scene, known)
+        rows = [EventRow((line,), (line_sentence(line, by_user=by_user),)) for line in lines]
+        note = hidden(len(lines), len(known))
+    else:
+        rows = merged_event_rows(scene)
+        note = "/ searches the single reports" * scene.takes_keys
     count = max(0, box.height - 2)
-    frame.scroll_max = max(0, len(lines) - count)
+    frame.scroll_max = max(0, len(rows) - count)
     later = min(scene.scroll, frame.scroll_max)
-    shown = lines[max(0, len(lines) - later - count) : len(lines) - later]
-    notes = [hidden(len(lines), len(known)), f"{counted(later, 'later line')} below" * bool(later)]
+    shown = rows[max(0, len(rows) - later - count) : len(rows) - later]
+    notes = [
+        (note, "notice" if scene.filter else "muted"),
+        (f"{counted(later, 'later line')} below" * bool(later), "notice"),
+    ]
     missed = f", {scene.view.lost:,} missed" if scene.view.lost else ""
     received = f"{counted(scene.view.facts, 'fact')} received"
     is_polled = engine_info(scene.view) is not None
     inner = paint_panel(
         frame,
         box,
-        "All events",
+        "Single reports" if scene.filter else "Events",
         subtitle=_time_range_subtitle(scene),
         status=[counted(len(known), "event") + missed if is_polled else received + missed],
         status_role="warn" if missed else "muted",
-        legend=[[(note, "notice")] for note in notes if note],
+        legend=[[entry] for entry in notes if entry[0]],
     )
-    rows = [
-        EventRow((line,), (line_sentence(line, by_user=user_injects_faults(scene)),))
-        for line in shown
-    ]
     incident = recent_incident(scene)
     origin = incident.began if incident is not None and box.width >= 100 else 0
-    paint_rows(frame, scene, inner, rows, origin=origin, precise=box.width >= 70)
-    for y, line in enumerate(shown, start=inner.y):
-        if scene.selected is not None and _involves_node(line, scene.selected):
+    paint_rows(frame, scene, inner, shown, origin=origin, precise=box.width >= 70)
+    for y, row in enumerate(shown, start=inner.y):
+        if scene.selected and any(_involves_node(line, scene.selected) for line in row.lines):
             frame.text(inner.x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)
     if not shown:
         _paint_empty_message(frame, scene, inner)

@@ -56,6 +56,7 @@ def make_state_describer(*state_names: StateName) -> Words:
 def describe_alive_nodes(scene: Scene) -> str:
     states = node_states(scene.view, scene.now)
     well = sum(state.healthy for state in states.values())
+    states = {name: state for name, state in states.items() if state.word != "left"}
     others = [f"{name} is {state.label}" for name, state in states.items() if not state.healthy]
     if not others:
         return f"All {well} nodes are alive now."

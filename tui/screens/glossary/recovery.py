@@ -96,7 +96,7 @@ ENTRIES: Final = (
       screens=_RECOVERY),
     E(("Load within", "largest share"), "The node with the most replicas stays within this factor of the average.",
       describe_partitions),
-    E(("Events", "Summary", "since the", "All events", "newest last", "facts received"),
+    E(("Events", "since the", "Single reports", "single reports", "newest last", "facts received"),
       "The event log. A merged row shows the time of its first report. During an incident, times are offsets from its start.",
       screens=_LOGS),
     E(("probe timeouts",),

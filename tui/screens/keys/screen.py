@@ -263,7 +263,8 @@ def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> Box:
     if area.height < len(lines) + (2 if is_chosen else 10):  # The defaults yield to other panels.
         return area
     box, rest = area.split_top(len(lines) + 2)
-    status = (":quorum r=1 w=1 changes them",) if scene.takes_keys else ()
+    example = "" if is_chosen else " r=1 w=1"
+    status = (f":quorum{example} changes them",) if scene.takes_keys else ()
     inner = paint_panel(frame, box, "Your quorums", subtitle=rule.label, status=status)
     for row, line in enumerate(lines):
         _paint_line(frame, inner, row, line, "" if rule.overlaps else "warn")

@@ -1,4 +1,4 @@
-"""The Gossip tree and Gossip spread panels: how the latest membership change reached each node.
+"""The Gossip tree panel: how the latest membership change reached each node.
 
 Observed times are those that the nodes reported, counted from the first node that knew. The prediction
 (`tui.status.details.metrics`) models gossip alone, with the fan-out and period of the nodes' profile.
@@ -6,7 +6,6 @@ Observed times are those that the nodes reported, counted from the first node th
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -14,7 +13,6 @@ from msgspec import Struct
 from cluster.values.members import MemberState, NodeId
 from tui.draw.frame import Frame, Jump, StyledText
 from tui.draw.panel import Box, first_fitting, paint_badge, paint_panel
-from tui.draw.sparkline import spark
 from tui.glyphs import SETS, convert_for_glyph_set
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
@@ -28,10 +26,8 @@ from tui.status.text.event_log import member_status_text
 from tui.view.format import counted, duration, latency, listed
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief
-from tui.view.series import Series
 from tui.view.text_width import text_width
 
-SPREAD_HEIGHT: Final = 5
 _TIME_WIDTH: Final = 8
 _CAPTION: Final = "Each node that learns of a change gossips it to a few random peers."
 _ORIGINS: Final = {
@@ -129,11 +125,8 @@ def _poll_interval_us(scene: Scene) -> int:
     return engine.every_us if engine is not None else 0
 
 
-def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_forecast: bool) -> None:
-    """Draw the path along which gossip spread the latest membership change.
-
-    `with_forecast` adds the predicted spread time to the bottom border.
-    """
+def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the path along which gossip spread the latest membership change."""
     news, gossips = latest_change(scene), has_suspect_state(scene.view)
     title = "Gossip tree" if gossips else "Detection order"
     if news is None:
@@ -152,7 +145,7 @@ def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box, *, with_foreca
         title,
         status=status,
         status_role=role,
-        legend=_tree_legend(scene, news, with_forecast=with_forecast),
+        legend=_tree_legend(scene, news),
     )
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
         return
@@ -186,9 +179,7 @@ def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool
             frame.text(box.x, y, line, "faint")
 
 
-def _tree_legend(
-    scene: Scene, change: MembershipChange, *, with_forecast: bool
-) -> list[StyledText]:
+def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
     count = len(change.holders)
     took = format_measured_time(
         scene, max(b.since for b in change.holders.values()) - change.first.since
@@ -197,7 +188,7 @@ def _tree_legend(
         f"{count} of {count + len(change.unaware)}" if change.unaware else f"{count} in {took}"
     )
     entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
-    if with_forecast and (comparison := spread_comparison(scene)) is not None:
+    if (comparison := spread_comparison(scene)) is not None:
         entries.append([("predicted ", "muted"), (latency(comparison.spread.all_us), "")])
     return entries
 
@@ -310,52 +301,3 @@ def spread_comparison(scene: Scene) -> GossipSpreadComparison | None:
         return None
     observed = tuple(belief.since - start for belief in news.holders.values())
     return GossipSpreadComparison(observed, spread, max(0, scene.now - start))
-
-
-def paint_spread_panel(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw a chart of how many nodes knew of the latest membership change over time. The predicted
-    curve is drawn below the observed curve.
-    """
-    comparison = spread_comparison(scene)
-    if comparison is None or box.height < SPREAD_HEIGHT:
-        return
-    spread, observed = comparison.spread, comparison.observed_us
-    inner = paint_panel(
-        frame,
-        box,
-        "Gossip spread",
-        status=[f"fan-out {spread.fanout} every {latency(spread.period_us)}"],
-    )
-    known_until = (
-        observed[-1]
-        if comparison.has_reached_all_nodes
-        else max(observed[-1], comparison.elapsed_us)
-    )
-    span = max(spread.all_us, known_until)
-    x, columns = inner.x + 10, inner.width - 26
-    frame.text(x, inner.y, "0", "faint")
-    frame.right(x + columns, inner.y, latency(span), "faint")
-    frame.right(inner.right - 8, inner.y, "half", "muted")
-    frame.right(inner.right, inner.y, "all", "muted")
-    rows = (
-        ("observed", observed, comparison.time_to_half_us, observed[-1] if comparison.has_reached_all_nodes else -1, "gossip"),
-        ("predicted", spread.times_us, spread.time_to_half_us, spread.all_us, "faint"),
-    )  # fmt: skip
-    for y, (label, times, half_us, all_us, role) in enumerate(rows, inner.y + 1):
-        frame.text(inner.x, y, label, "muted")
-        curve = _spread_series(times, span, columns, span if all_us >= 0 else known_until)
-        frame.text(x, y, spark(curve, float(spread.nodes), scene.glyphs), role)
-        for right, us in ((inner.right - 8, half_us), (inner.right, all_us)):
-            frame.right(right, y, latency(us) if us >= 0 else "not yet", "" if us >= 0 else "warn")
-
-
-def _spread_series(times: tuple[int, ...], span: int, columns: int, known_until: int) -> Series:
-    """Return a chart series that shows how a membership change spread. Each value is the number of
-    nodes that knew of the change by the end of one column's time range.
-    """
-    return [
-        float(bisect_right(times, min(span * (column + 1) // columns, known_until)))
-        if span * column // columns <= known_until
-        else None
-        for column in range(columns)
-    ]

@@ -1,4 +1,4 @@
-"""The Members tab: each node's view of the others, how the latest change spread, and past disagreements."""
+"""The Members tab: each node's view of the others, and how the latest change spread."""
 
 from __future__ import annotations
 
@@ -9,22 +9,17 @@ from tui.draw.panel import Box
 from tui.scene import Scene
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.members.disagreements import paint_disagreements_panel, paint_lag_panel
-from tui.screens.members.gossip_tree import (
-    SPREAD_HEIGHT,
-    latest_change,
-    paint_gossip_tree_panel,
-    paint_spread_panel,
-    spread_comparison,
-)
+from tui.screens.members.disagreements import paint_disagreements_panel
+from tui.screens.members.gossip_tree import latest_change, paint_gossip_tree_panel
 from tui.screens.observed.groups import paint_groups, preferred_groups_height
 from tui.screens.panels.matrix_tiles import FIXED_ROWS, paint_matrix_panel
 from tui.status.state.system import engine_info
 
 _SIDE_BY_SIDE_WIDTH: Final = 100
 _SIDE_WIDTH_MIN: Final = 44
-_HISTORY_HEIGHT_MIN: Final = 7
-_GOSSIP_HEIGHT: Final = 24
+_TREE_HEIGHT_MIN: Final = 7
+_HISTORY_FROM_HEIGHT: Final = 44
+"""Rows from which the past disagreements are listed below the gossip tree."""
 _PANEL_HEIGHT_MIN: Final = 4
 
 
@@ -34,8 +29,6 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     box = body_box(width, height)
     if scene.view.observed.groups:
         _paint_cluster_and_groups(frame, scene, box)
-    elif width >= _SIDE_BY_SIDE_WIDTH and engine_info(scene.view) is not None:
-        _paint_external_system(frame, scene, box)
     elif width >= _SIDE_BY_SIDE_WIDTH:
         _paint_side_by_side(frame, scene, box)
     else:
@@ -56,53 +49,27 @@ def _paint_cluster_and_groups(frame: Frame, scene: Scene, box: Box) -> None:
     paint_groups(frame, scene, groups)
 
 
-def _paint_external_system(frame: Frame, scene: Scene, box: Box) -> None:
-    """Draw the tab for an external system. The order in which the nodes detected a change gets a
-    panel only if there was a change.
+def _paint_latest_change(frame: Frame, scene: Scene, box: Box) -> None:
+    """Draw the gossip tree. An external system doesn't date the changes before the first poll, so
+    its disagreements are listed until there is a change.
     """
-    nodes, news = len(scene.view.nodes), latest_change(scene)
-    rows = max(_HISTORY_HEIGHT_MIN, min(nodes + 3, box.height // 3))
-    rows = rows if box.height - rows >= nodes + FIXED_ROWS else 0
-    left_width = box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25)
-    if news is None:
-        matrix, bottom = box.split_bottom(rows)
-        lag, history = bottom.split_left(left_width)
-    else:
-        left, right = box.split_left(left_width)
-        matrix, lag = left.split_bottom(rows)
-        tree, history = right.split_top(min(2 * nodes + 4, box.height - rows))
-        paint_gossip_tree_panel(frame, scene, tree, with_forecast=True)
-    paint_matrix_panel(frame, scene, matrix)
-    paint_lag_panel(frame, scene, lag)
+    if engine_info(scene.view) is not None and latest_change(scene) is None:
+        paint_disagreements_panel(frame, scene, box)
+        return
+    tree, history = box.split_bottom(box.height // 3 if box.height >= _HISTORY_FROM_HEIGHT else 0)
+    paint_gossip_tree_panel(frame, scene, tree)
     paint_disagreements_panel(frame, scene, history)
 
 
 def _paint_stacked_layout(frame: Frame, scene: Scene, box: Box) -> None:
-    nodes = len(scene.view.nodes)
-    spare = box.height - FIXED_ROWS - nodes
-    rows = min(spare, max(_HISTORY_HEIGHT_MIN, box.height // 3))
+    spare = box.height - FIXED_ROWS - len(scene.view.nodes)
+    rows = min(spare, max(_TREE_HEIGHT_MIN, box.height // 3))
     matrix, below = box.split_bottom(rows if rows >= _PANEL_HEIGHT_MIN else 0)
     paint_matrix_panel(frame, scene, matrix)
-    tree, history = below.split_left(_SIDE_WIDTH_MIN - 2 if box.width >= 76 else box.width)
-    paint_gossip_tree_panel(frame, scene, tree, with_forecast=True)
-    paint_disagreements_panel(frame, scene, history)
+    _paint_latest_change(frame, scene, below)
 
 
 def _paint_side_by_side(frame: Frame, scene: Scene, box: Box) -> None:
-    nodes = len(scene.view.nodes)
-    left, right = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
-    history_rows = max(_HISTORY_HEIGHT_MIN, box.height // 4)
-    if box.height < 2 * history_rows:
-        history_rows = 0
-    has_lag = box.height - history_rows >= nodes + FIXED_ROWS
-    lag_rows = min(history_rows, max(nodes + 3, _HISTORY_HEIGHT_MIN))
-    matrix, lag = left.split_bottom(lag_rows if has_lag else 0)
-    gossip_rows = max(_GOSSIP_HEIGHT, 2 * nodes + 8 + SPREAD_HEIGHT)
-    gossip, history = right.split_top(min(gossip_rows, box.height - history_rows))
-    has_spread = gossip.height >= 2 * SPREAD_HEIGHT and spread_comparison(scene) is not None
-    tree, spread = gossip.split_bottom(SPREAD_HEIGHT if has_spread else 0)
+    matrix, right = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
     paint_matrix_panel(frame, scene, matrix)
-    paint_lag_panel(frame, scene, lag)
-    paint_gossip_tree_panel(frame, scene, tree, with_forecast=not has_spread)
-    paint_spread_panel(frame, scene, spread)
-    paint_disagreements_panel(frame, scene, history)
+    _paint_latest_change(frame, scene, right)

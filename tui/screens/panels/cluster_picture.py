@@ -44,6 +44,7 @@ from tui.screens.panels.ring_state import (
     shorten,
 )
 from tui.status.details.key_detail import key_in_facts
+from tui.status.health.cluster_state import cluster_state
 from tui.status.health.incidents import one_way_text
 from tui.status.state.agreement import is_live
 from tui.status.state.masters import architecture_of, leaders, master_status_of
@@ -228,9 +229,25 @@ def summarise(scene: Scene) -> ClusterSummary:
     # In a split, each side removes the other, which is not a rebalancing of the cluster.
     move = None if state.membership.network_groups else recent_move(scene.view, ring, scene.now)
     choices = scene.selected, scene.colour, scene.glyphs, tuple(state.owned.items())
-    return _SUMMARIES.of(
+    summary = _SUMMARIES.of(
         (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
     )
+    if summary.status_role in ("warn", "bad") and _is_new_cluster(scene):
+        return _as_starting(scene, summary, health)
+    return summary
+
+
+def _is_new_cluster(scene: Scene) -> bool:
+    return not scene.view.incidents and cluster_state(scene.view, scene.now) == "STARTING"
+
+
+def _as_starting(scene: Scene, summary: ClusterSummary, health: RingHealth) -> ClusterSummary:
+    """Show the partitions that a new cluster hasn't set up yet as pending instead of as failed."""
+    pending = Arc("joining", "half")
+    arcs = tuple(pending if level else Arc("band") for level in health.partitions)
+    entry = LegendEntry(pending, arcs.count(pending), "being set up", "are being set up")
+    status = [f"{SETS[scene.glyphs].joining} starting"]
+    return summary._replace(status=status, status_role="joining", arcs=arcs, entries=(entry,))
 
 
 def _summarise_ring(
@@ -445,7 +462,7 @@ def ring_conflict_legend(scene: Scene) -> list[StyledText]:
         names = [n for side in sides if side.ring == state.table for n in side.nodes]
         rest = [n for side in sides for n in side.nodes if n not in names]
         if names and rest:
-            return [[(f"ring of {listed(names, 3)}", "warn")]] + [
+            return [[(f"seen by {listed(names, 3)}", "warn")]] + [
                 [(f"select {rest[0]} for the other", "muted")]
             ] * scene.takes_keys
     verb = "uses" if other == 1 else "use"

@@ -17,13 +17,9 @@ from cluster.values.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import Agreement, agreement, is_live
-from tui.status.state.coverage import (
-    common_ring,
-    gone,
-    refuses_writes,
-    replicas_per_member,
-)
+from tui.status.state.coverage import common_ring, gone, refuses_writes
 from tui.status.state.masters import architecture_of
+from tui.status.state.placement import owned_partitions
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
@@ -428,7 +424,7 @@ def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeI
         return 0
     if sides and not any(set(excluded) <= set(side) for side in sides):
         return 0
-    return replicas_per_member(ring).get(name, 0)
+    return len(owned_partitions(scene.view, ring, membership).get(name, ()))
 
 
 def _removal_forecast(

@@ -1,7 +1,8 @@
 """The Ownership table: one row per node and one column per partition.
 
 The table never samples. If there are more partitions than columns, each column covers a run of
-partitions, and its mark says whether the node has a replica of all of them or only of some.
+partitions, and its mark says whether the node has a replica of all of them or only of some. With two
+partitions per column, each has half of the cell.
 """
 
 from __future__ import annotations
@@ -38,6 +39,7 @@ _ROLES: Final[dict[Condition, str]] = {
 }
 _LABEL_MAX: Final = 10
 _PARTIAL: Final = "▒"
+_HALVES: Final = {(True, False): "▖", (False, True): "▗", (True, True): "▄"}
 
 
 class _Row(NamedTuple):
@@ -62,6 +64,8 @@ class _Grid(NamedTuple):
     per_column: int
     cells: int
     """Width of one column."""
+    halves: bool = False
+    """Whether each half of a cell shows one partition."""
 
     @property
     def column_count(self) -> int:
@@ -104,15 +108,21 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     cells = 2 if room >= 2 * ring.partitions + 4 else 1
     replicas = sum(map(len, partitions_by_node(ring).values()))
     grid = _Grid(ring.partitions, replicas, ring.slots, left, -(-ring.partitions // room), cells)
+    if grid.per_column == 2 and not ring.led and scene.colour and scene.glyphs != "ascii":
+        grid = grid._replace(halves=True)
     unit = counted(grid.per_column, "partition")
     if ring.slots:
         unit = counted(grid.per_column * ring.slots // ring.partitions, "slot")
+    status = [f"one column = {unit}", f"{unit}/column"]
+    has_two_rings = state.owned != partitions_by_node(ring)
+    if has_two_rings and height < len(labels) + 2:  # The caption has no room.
+        status = ["one ring per side"]
     paint_panel(
         frame,
         box,
         "Ownership",
         subtitle="the ring, unrolled" if state.has_ring else "",
-        status=[f"one column = {unit}", f"{unit} each"],
+        status=status,
         legend=_legend(scene, ring, grid),
     )
     if height < 2 or room < 8 or min(box.x, box.y) < 0:
@@ -121,7 +131,7 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     names = choose_visible_nodes(scene, members, height - 1, marked.replicas if marked else ())
     rows = tuple(_row(scene, state, ring, name, labels[name]) for name in names)
     notes = _caption_variants(ring, grid, len(members) - len(names))
-    if len(names) == len(members) and state.owned != partitions_by_node(ring):
+    if len(names) == len(members) and has_two_rings:
         notes = "Each side has its own ring, and a row shows the node's own.", "one ring per side"
     partition = marked.partition if marked else None
     table = _draw_table(grid, rows, partition, notes, scene.glyphs, width, height)
@@ -145,7 +155,7 @@ def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, 
     entries: list[tuple[str, str, str]] = []
     if ring.led:
         entries += [("■", "band", "master"), (_replica_symbol(scene.glyphs), "band", "replica")]
-    if grid.per_column > 1:
+    if grid.per_column > 1 and not grid.halves:
         entries.append((_PARTIAL, "band", "part of the column"))
     if any(node.filling_partitions for node in scene.view.nodes.values()):
         entries.append((SETS[scene.glyphs].joining, "warn", "being transferred"))
@@ -157,9 +167,9 @@ def _caption_variants(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, .
     if hidden:
         more = counted(hidden, "more node")
         return f"{more}; a selected node is always listed", more
-    if ring.led or grid.per_column > 1:
-        return ()
     marks = counted(ring.replicas, "mark")
+    if ring.led or grid.per_column > 1:
+        return (f"{marks} per partition",) if grid.halves else ()
     return (
         f"Every column has {marks}: one for each replica of the partition.",
         f"{marks} per column",
@@ -192,7 +202,10 @@ def _draw_marks(grid: _Grid, rows: tuple[_Row, ...], glyphs: GlyphSet, width: in
             frame.text(0, y, row.label, role, bold=True)
         for start in range(0, grid.partitions, grid.per_column):
             run = range(start, min(grid.partitions, start + grid.per_column))
-            frame.text(grid.partition_x(start), y, *_ownership_symbol(row, run, glyphs))
+            symbol, role = _ownership_symbol(row, run, glyphs)
+            if grid.halves and symbol in ("■", _PARTIAL, SETS[glyphs].dead):
+                symbol = _HALVES[start in row.owned, start + 1 in row.owned]
+            frame.text(grid.partition_x(start), y, symbol, role)
         if not grid.slots and grid.replicas:
             _paint_replica_count(frame, grid.right_edge_x + 1, y, row, grid.replicas)
     return frame

@@ -234,6 +234,9 @@ def _lacks_spare_node(scene: Scene, incident: Incident) -> bool:
         n.ring.digest: n.ring for n in scene.view.nodes.values() if n.ring is not None
     }.values()
     remaining = {name for ring in rings for name in ring.members}.difference(incident.subjects)
+    shared = {name for ring in rings if len(ring.members) > 1 for name in ring.members}
+    if rings and not incident.removed and shared.isdisjoint(incident.subjects):
+        return True  # The other nodes' ring has already shrunk, and with it its replica count.
     if not incident.ended:
         remaining.difference_update(gone(scene.view, agreement(scene.view, scene.now)))
     return len(remaining) < max((ring.replicas for ring in rings), default=0)
@@ -304,7 +307,8 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     returned = incident.stage("back").ended or incident.ended
     successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
     affected = incident.subjects
-    if previous is None or previous.node not in affected:
+    acting = {r.node for r in reigns if r.began <= began <= (r.ended or began)}  # Two in a split.
+    if acting.isdisjoint(affected) and (previous is None or previous.node not in affected):
         healed = incident.stage("back").began or scene.now
         successors = [r for r in successors if r.node in affected and r.began < healed]
         if not successors:

@@ -156,7 +156,10 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
         return [f"waiting for you: {label}" for label in action.labels], "accent"
     if stage.skipped:
         return [stage.waiting_on or "not needed"], "faint"
-    amount = " ".join(stage_count_texts(stage)).strip()
+    amount, verb = stage_count_texts(stage)
+    if incident.sides and stage.name == "hints":  # A side can hand hints to its own new replicas.
+        verb = "for the other side"
+    amount = amount and f"{amount} {verb}"
     if not stage.ended:
         suspects = has_suspect_state(scene.view)
         wait = describe_stage_wait(stage, incident, suspects=suspects)
@@ -494,13 +497,17 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
     replicas, ring = len(samples[-1].served) - 1, common_ring(scene.view.nodes, scene.now)
     rows: list[Cost] = []
     split = _split_impact_metrics(scene, axis, samples, incident) if incident is not None else []
-    for up in range(replicas - 1, -1, -1):
+    architecture = architecture_of(scene.view)
+    # The samples count the replicas of one ring, but each side of a split can have its own.
+    has_two_rings = architecture == "masterless" and incident is not None and incident.sides
+    is_counted = not has_two_rings or engine_info(scene.view) is not None
+    for up in range(replicas - 1, -1, -1) if is_counted else ():
 
         def count_partitions(sample: ClusterSample, up: int = up) -> float:
             return float(sample.served[up]) if up < len(sample.served) else 0.0
 
         worst = int(max(map(count_partitions, samples)))
-        if worst or (up >= replicas - 2 and not split):
+        if worst or (up >= replicas - 2 and not split and architecture != "primary"):
             role = "" if not worst else "warn" if up == replicas - 1 else "bad"
             amount = f"max {partition_amount(ring, worst)}"
             short = " ".join(amount.split()[:2])
@@ -508,12 +515,12 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
             series = _worst_value_series(axis, samples, count_partitions, max)
             rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role, short))
     rows += split
-    if reports(scene.view, "hints") and architecture_of(scene.view) == "masterless":
+    if reports(scene.view, "hints") and architecture == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
         most = max(stored, *(sample.hints for sample in samples))
         series = _worst_value_series(axis, samples, lambda sample: float(sample.hints), max)
-        rows.append(Cost("hints", series, f"max {most:,}", ""))
+        rows.append(Cost("all hints" if has_two_rings else "hints", series, f"max {most:,}", ""))
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
         # Consecutive samples can repeat one report, so their failures can't be added up.
         failed = any(sample.failed for sample in measured)

@@ -418,6 +418,8 @@ def _paint_next_step(
         variants.append("Recovery is in progress.")
     else:
         state = "Nothing is scheduled." if scene.view.incidents else "Nothing has failed."
+        if scene.view.casebook.lives.faults:
+            state = "No node is suspected."
         if name := _undetected_failed_node(scene):
             state = f"{name} {'was killed' if scene.can_inject_faults else 'has stopped'}, and no node has noticed yet."
         offers = _idle_suggestions(scene)

@@ -252,6 +252,9 @@ def _describe_partition_state(
     sides = [side for side in state.membership.network_groups if not stored_on.isdisjoint(side)]
     if len(sides) > 1:
         short = "The split divides the replicas."
+        if others := replicas_on_other_rings(state, location):
+            short = f"The other ring uses {joined(others)}."
+            return [f"{short} The sides can diverge until the split heals.", short], "warn"
         return [f"{short} They can diverge until it heals.", short], "warn"
     if state.membership.network_groups:
         short = "The replicas are on one side."

@@ -42,6 +42,8 @@ _SIDE_COLUMN: Final = 112
 _WIDE: Final = 160
 """Width from which the Ownership table spans the screen again, with two cells per partition."""
 _ALL_PANELS_ROWS: Final = 18
+_SEGMENTED_ROWS: Final = 17
+"""Rows that the picture needs to draw 64 partitions as separate segments."""
 _TALL: Final = 26
 _LOOKUP_ROWS: Final = 11
 _COUNT_ROWS: Final = 3
@@ -91,6 +93,11 @@ def _paint_panels(frame: Frame, scene: Scene, body: Box) -> None:
         )
         lookup, rest = side.split_top(_LOOKUP_ROWS if table_rows <= 10 else _LOOKUP_ROWS - 2)
         ownership, details = rest.split_top(min(table_rows + 1, rest.height - 7))
+    elif state.has_ring and not state.table.led and body.height - table_rows < _SEGMENTED_ROWS:
+        # Above the table, the band would be too small for separate segments.
+        picture, side = body.split_left(min(body.width // 2, 2 * body.height + 12))
+        lookup, ownership = side.split_bottom(min(table_rows, body.height // 2))
+        details = side._replace(height=0)
     else:
         top, ownership = body.split_bottom(min(table_rows + roomy, body.height * 2 // 5))
         picture, side = top.split_left(min(body.width * 19 // 40, 2 * top.height + 12))

@@ -463,7 +463,8 @@ def _fails_despite_master(view: ClusterView, nodes: list[NodeView], now: int) ->
 
 
 COPYING_US: Final = 5_000_000
-"""Microseconds that a node has after startup to receive its partitions before an alarm is raised.
+"""Microseconds that a node has after its start or a ring change to receive its partitions before an
+alarm is raised.
 """
 
 
@@ -478,7 +479,8 @@ def _count_unreadable_partitions(
     copying = {name: frozenset(view.nodes[name].filling_partitions) for name in up}
     overdue = {
         name for name in up
-        if view.nodes[name].started_at < now - COPYING_US or refuses_writes(view.nodes[name], now)
+        if max(view.nodes[name].started_at, view.nodes[name].ring_changed_at) < now - COPYING_US
+        or refuses_writes(view.nodes[name], now)
     }  # fmt: skip
     unreadable = 0
     for partition, owners in enumerate(ring.owners):

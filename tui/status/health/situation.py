@@ -45,6 +45,7 @@ from tui.status.state.coverage import (
 )
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import is_adapter_detached
+from tui.status.state.placement import ring_health
 from tui.status.state.system import engine_info, nodes_not_replicating, word_for_dead
 from tui.status.text.event_log import fault_text, member_status_text
 from tui.status.text.external_systems import recent_starts_text
@@ -214,7 +215,15 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_minority_table(
         context.view, context.membership
     )
+    # The founders have no data to copy, but they serve a partition only after its transfer.
+    is_setting_up = (
+        engine_info(context.view) is None
+        and any(n.filling for n in nodes)
+        and all(n.started_at - first <= JOINING_US and n.previous_ring is None for n in nodes)
+        and not any(n.waiting_on or n.refused_at for n in nodes)
+    )
     complete = len(met) == len(nodes) and context.membership.all and rings_agree
+    complete = complete and not is_setting_up
     if complete or context.now - first > FRESH_US:
         return None
     return _describe_join_progress(context, nodes, met)
@@ -252,11 +261,10 @@ def _describe_join_progress(
             subcode="meeting",
         )
     if len(nodes) == 1:
-        return statement(
-            "nodes-starting",
-            "1 node is creating its ring",
-            subcode="settling",
-        )
+        return statement("nodes-starting", "1 node is creating its ring", subcode="settling")
+    if len(rings(context.view, context.membership)) == 1:
+        text = f"{len(nodes)} nodes have joined and are setting up their replicas"
+        return statement("nodes-starting", text, subcode="settling")
     return statement(
         "nodes-starting",
         f"{len(nodes)} nodes have joined and are converging on one ring",
@@ -539,13 +547,20 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     """Return how many replicas of the keys are available."""
     if architecture_of(context.view) != "masterless":
         return describe_replica_layout(context.view, context.now, context.membership)
-    ring = common_ring(context.view.nodes, context.now)
+    view, membership = context.view, context.membership
+    ring = common_ring(view.nodes, context.now)
     if not context.counts or ring is None:
         return None
     lacking = lacking_replicas(context)
+    divided = ring_health(view, ring, membership).divided if membership.network_groups else 0
+    if divided and not context.gone:
+        text = f"The split divides the replicas of {share_of_keys(ring, divided)}"
+        return statement("replicas-reduced", text, subcode="divided")
     if lacking is None:
         return _describe_full_replication(ring)
     count, least, wanted = lacking
+    if least and _is_rebalancing(context):
+        return describe_transfers([view.nodes[name] for name in membership.observers])
     share = share_of_keys(ring, count)
     is_single = count == 1 and not ring.slots
     if least == 0:
@@ -563,6 +578,17 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
         text,
         short if _writes_succeed(context, least) else "",
         subcode="one-missing" if one_missing else "several-missing",
+    )
+
+
+def _is_rebalancing(context: VerdictContext) -> bool:
+    """Return whether replicas are missing only because they are moving, and nothing has failed."""
+    view = context.view
+    return (
+        engine_info(view) is None
+        and all(incident.ended for incident in view.incidents)
+        and all(serves(view.nodes[name], context.membership) for name in _ring_members(context))
+        and any(view.nodes[name].filling for name in context.membership.observers)
     )
 
 

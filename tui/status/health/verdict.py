@@ -153,6 +153,8 @@ def brief_verdict(view: ClusterView, now: int, width: int, *, rates: bool = True
         part if part.finding.alarm else _render(view, now, part.finding, form)
         for part in _extra_summary_parts(view, now, assessment, parts)
         if part.finding.code not in _OMITTED
+        # A starting cluster doesn't serve its keys yet, which is no news.
+        and (assessment.tone, part.finding.code) != ("plain", "too-few-owners")
     ]
     if rates and assessment.tone == "good":
         extra += [_render(view, now, f, form) for f in assessment.line if f.code == "client-rates"]

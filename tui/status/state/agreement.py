@@ -338,9 +338,6 @@ def groups_split_by_faults(
         far_side = {name for name in observers if name in fault.peers}
         if fault.kind == "isolate":
             far_side = {*observers} - {fault.subject}
-        elif any(nodes[name].started_at > fault.at for name in cut.keys() - far_side):
-            # A fault lists only one side, so the side of a node that joined later is unknown.
-            return ()
         for name in cut.keys() - far_side:
             cut[name] |= far_side
     return _sort_groups(connected_components(cut), list(cut))

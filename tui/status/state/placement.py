@@ -164,16 +164,12 @@ _MOVES: Final = IdentityCache[RingMove | None](8)
 def recent_move(view: ClusterView, ring: RingTable, now: int) -> RingMove | None:
     """Return how `ring` differs from its predecessor, if the nodes switched to it in the last
     `MOVE_SHOWN_US`. A node that has just joined has another predecessor, so the commonest is used.
+    Nothing has moved if a restarted or lagging node only adopts the ring that most nodes had.
     """
-    earlier = [
-        node.previous_ring
-        for node in view.nodes.values()
-        if 0 <= now - node.ring_changed_at < MOVE_SHOWN_US
-        and node.previous_ring is not None
-        and node.ring is not None
-        and node.ring.digest == ring.digest
-    ]
-    if not earlier or ring.led:
+    users = [n for n in view.nodes.values() if n.ring is not None and n.ring.digest == ring.digest]
+    switched = [node for node in users if 0 <= now - node.ring_changed_at < MOVE_SHOWN_US]
+    earlier = [node.previous_ring for node in switched if node.previous_ring is not None]
+    if len(earlier) <= len(users) - len(switched) or ring.led:
         return None
     votes = Counter(each.digest for each in earlier)
     before = max(earlier, key=lambda each: (votes[each.digest], len(each.members)))

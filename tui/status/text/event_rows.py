@@ -54,6 +54,8 @@ class _MergedLineTemplates(NamedTuple):
     """False if the lines are merged regardless of their subjects."""
     brief: str = ""
     """A shorter sentence with the field `subjects`, for a row in which no other variant fits."""
+    repeats: bool = False
+    """Whether the line can recur throughout a fault, so that one row counts all its occurrences."""
 
 
 _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
@@ -78,9 +80,9 @@ _SUMMARIES: Final[dict[str, _MergedLineTemplates]] = {
     "hints.delivered": _MergedLineTemplates(
         "{nodes} delivered hints to {subjects}", per_subject=False
     ),
-    "rr.repair": _MergedLineTemplates("{nodes} performed read repair"),
-    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed"),
-    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed"),
+    "rr.repair": _MergedLineTemplates("{nodes} performed read repair", repeats=True),
+    "read.failed": _MergedLineTemplates("Read attempts on {nodes} failed", repeats=True),
+    "write.failed": _MergedLineTemplates("Write attempts on {nodes} failed", repeats=True),
     "follows": _MergedLineTemplates(
         "{nodes} now follow {subjects}", "{nodes} now follows {subjects}"
     ),
@@ -158,7 +160,7 @@ def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
         if line.kind == "ring":  # A row must not include a change that followed a later row.
             growing = {k: g for k, g in growing.items() if k[0] != "ring" or k == key}
         group = growing.get(key)
-        if group is not None and line.at - group[0].at <= MERGE_US:
+        if group is not None and (summary.repeats or line.at - group[0].at <= MERGE_US):
             group.append(line)
         else:
             growing[key] = [line]
@@ -218,6 +220,8 @@ def _sentences(
             return f"{len(reporters):,} sampled nodes"
         return joined(reporters, limit)
 
+    if summary.repeats and len(lines) > 1:
+        template += f" {len(lines):,} times"
     texts = (
         template.format(
             nodes=reporter_names(most_reporters),

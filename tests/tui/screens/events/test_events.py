@@ -35,8 +35,25 @@ def test_events_involving_the_selected_node_are_marked() -> None:
     lines = paint(scene_at(DEAD, selected=NodeId("n5")), 120, 36).lines()
     marked = [line for line in lines if line.startswith("│▸")]
     assert any("that n5 also suspects n4" in line for line in marked)
-    assert any("n5 stored a hint for n4" in line for line in marked)
-    assert not any("declared n4 dead" in line for line in marked)
+    assert not any("You killed n4" in line for line in marked)
+
+
+@pytest.mark.wording
+def test_the_tab_lists_single_reports_only_for_a_filter() -> None:
+    merged, single = (text(scene_at(DEAD, filter=word), 120) for word in ("", "n4"))
+    assert (merged.count("n4 dead") + merged.count("n4 as dead"), merged.count("hint")) == (1, 0)
+    assert single.count("n4 as dead") == 3
+    assert "n5 stored a hint for n4" in single
+
+
+@pytest.mark.wording
+def test_failures_that_recur_during_a_fault_share_one_row() -> None:
+    lines = tuple(
+        EventLine(QUIET - age * SECOND, NodeId("n1"), "had no quorum", "warn", kind="read.failed")
+        for age in (9, 6, 3)
+    )
+    scene = replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=lines))
+    assert "Read attempts on n1 failed 3 times" in text(scene, 120)
 
 
 def panel(scene: Scene, rows: int) -> list[str]:

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO
 from cluster.values.members import NodeId
-from tests.tui.story import DEAD, KILLED, MS, SECOND, SUSPECTED, scene_at
+from tests.tui.story import DEAD, MS, SECOND, SUSPECTED, scene_at
 from tui.scene import Scene
 from tui.screens.members.gossip_tree import spread_comparison
 from tui.screens.members.screen import paint
@@ -90,9 +90,7 @@ def test_observed_times_are_shown_beside_predicted_times() -> None:
     assert found.time_to_half_us == 62 * MS
     assert not found.has_reached_all_nodes
     shown = said(scene)
-    assert "reached 3 of 4" in shown
-    assert "44 ms  122 ms" in shown
-    assert "fan-out 3 every 100 ms" in shown
+    assert "reached 3 of 4  predicted 122 ms" in shown
     assert "reached 4 in 122 ms" in said(scene_at(DEAD))
 
 
@@ -101,13 +99,6 @@ def test_narrow_screen_shows_a_one_line_summary() -> None:
     line = "reached 4 in 122 ms  predicted 50 ms"
     assert line in said(scene_at(DEAD), 80, 24)
     assert "reached 3 of 4  predicted 122 ms" in said(scene_at(SUSPECTED), 80, 24)
-
-
-def test_observed_curve_ends_at_the_current_time() -> None:
-    early, late = scene_at(KILLED + 375 * MS), scene_at(SUSPECTED)
-    (row,) = [line for line in said(early).splitlines() if " observed  " in line]
-    (longer,) = [line for line in said(late).splitlines() if " observed  " in line]
-    assert sum(row.count(c) for c in "▁▂▃▄▅▆▇█") < sum(longer.count(c) for c in "▁▂▃▄▅▆▇█")
 
 
 @pytest.mark.wording

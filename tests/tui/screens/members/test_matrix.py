@@ -81,7 +81,7 @@ def test_the_news_is_the_latest_change() -> None:
 
 
 def test_join_is_labelled_with_the_joining_nodes() -> None:
-    shown = text(paint(scene_at(QUIET), 120, 36))
+    shown = text(paint(scene_at(QUIET), 200, 55))
     assert "n3 n4 n5 join" in shown
     assert replace(scene_at(QUIET), selected=None).selected is None
 
@@ -173,6 +173,6 @@ def test_a_disagreement_in_a_split_is_named_after_the_split() -> None:
     scene = scene_at(KILLED + 5 * SECOND, split_story)
     accused = tuple(scene.view.nodes)[:4]
     period = replace(scene.view.disagreements[-1], text="n1 n2 n3 n4 are cut off", cut_off=accused)
-    shown = text(paint(replace(scene, view=replace(scene.view, disagreements=(period,))), 120, 36))
+    shown = text(paint(replace(scene, view=replace(scene.view, disagreements=(period,))), 200, 55))
     assert re.search(r"\d\d:\d\d network split ", shown)
     assert "are cut off" not in shown

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from math import atan2, tau
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -15,13 +16,16 @@ from tests.tui.narrator import names, table
 from tests.tui.observed_cluster import NAMES, ObservedCluster, even_layout
 from tests.tui.screens.ring_scenes import cluster_of
 from tests.tui.story import QUIET, SECOND, story
+from tui.draw.cluster_drawing import draw_cluster
 from tui.draw.frame import Frame, ink_at
 from tui.draw.panel import Box
+from tui.draw.ring_band import _segment_dots, draw_ring
 from tui.fold.nodes import apply_ring_change
 from tui.scene import Scene
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.panels.ring_state import owner_marks
 from tui.screens.registry import paint_screen
+from tui.status.state.placement import recent_move
 from tui.view.model import NodeView
 
 FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
@@ -107,6 +111,29 @@ def test_join_highlights_the_moved_partitions_for_a_while() -> None:
     roles = band_roles(frame)
     assert roles["accent"] / roles.total() == pytest.approx(sum(map(bool, moved)) / 64, abs=0.05)
     assert "accent" not in band_roles(panel(replace(scene, now=QUIET + 9 * SECOND)))
+
+
+def test_node_that_only_catches_up_highlights_nothing() -> None:
+    scene, later = after_join(), QUIET + 20 * SECOND
+    first = scene.view.nodes[NodeId("n1")]
+    slow = switch(replace(first, ring=table(("n1",)), ring_changed_at=0), 6, later)
+    view = replace(scene.view, nodes={**scene.view.nodes, first.name: slow})
+    assert recent_move(view, SIX, QUIET) is not None
+    assert recent_move(view, SIX, later) is None
+
+
+@pytest.mark.parametrize("size", [(80, 24), (90, 26)])
+def test_small_ring_tab_keeps_the_segments_and_every_replica(size: tuple[int, int]) -> None:
+    with patch("tui.draw.ring_band._segment_dots", wraps=_segment_dots) as gaps:
+        draw_cluster.cache_clear()
+        draw_ring.cache_clear()
+        lines = paint_screen("ring", replace(cluster_of(5), partition=0), *size).lines()
+    assert len(gaps.call_args.args[1]) == 64
+    halves = {"·": "--", "▖": "x-", "▗": "-x", "▄": "xx"}
+    for index, name in enumerate(FIVE.members):
+        (row,) = re.findall(f"│ {name} .([·▖▗▄]{{31}})", "\n".join(lines))
+        expected = "".join("-x"[index in owners] for owners in FIVE.owners[2:])
+        assert "".join(map(halves.__getitem__, row)) == expected
 
 
 def test_ring_changes_in_quick_succession_count_as_one() -> None:
