@@ -191,11 +191,9 @@ class _ClusterPainter:
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
             # A caption close to a mark would read as a part of it.
-            apart = (
-                box
-                for box in self._label_positions_near(home, 3)
-                if not overlaps(box, self.marks, 3)
-            )
+            near = [mark for mark in self.marks if abs(mark.y - y) <= 3]
+            outside = filter(self._is_free, self._label_positions_near(home, 3))
+            apart = (box for box in outside if not overlaps(box, near, 3))
             self._label(pin.caption, apart, Ink("accent"))
 
     def _paint_range_names(self) -> None:

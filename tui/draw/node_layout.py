@@ -79,7 +79,7 @@ def overlaps(box: Box, others: Iterable[Box], gap: int = 0) -> bool:
     """
     left, top, width, height = box
     left, right, bottom = left - gap, left + width + gap, top + height
-    return any(x < right and left < x + w and y < bottom and top < y + h for x, y, w, h in others)
+    return any(y < bottom and top < y + h and x < right and left < x + w for x, y, w, h in others)
 
 
 def _box_at(point: Point, width: int, height: int) -> Box:

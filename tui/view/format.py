@@ -245,8 +245,9 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
     narrow tables, never in a sentence or a command.
     """
     full_names = list(names)
+    if all(text_width(name) <= max_width for name in full_names):
+        return {name: name for name in full_names}
     candidates = (
-        full_names,
         [name.partition("@")[0] for name in full_names],
         [name if name[:1].isdigit() else name.partition(".")[0] for name in full_names],
         [name.rpartition("@")[2] for name in full_names],

@@ -219,7 +219,8 @@ def describe_startup(context: VerdictContext) -> Finding | None:
     is_setting_up = (
         engine_info(context.view) is None
         and any(n.filling for n in nodes)
-        and all(n.started_at - first <= JOINING_US and n.previous_ring is None for n in nodes)
+        and all(first <= n.started_at <= first + JOINING_US for n in nodes)
+        and all(n.previous_ring is None for n in nodes)
         and not any(n.waiting_on or n.refused_at for n in nodes)
     )
     complete = len(met) == len(nodes) and context.membership.all and rings_agree

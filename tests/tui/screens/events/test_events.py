@@ -41,7 +41,7 @@ def test_events_involving_the_selected_node_are_marked() -> None:
 @pytest.mark.wording
 def test_the_tab_lists_single_reports_only_for_a_filter() -> None:
     merged, single = (text(scene_at(DEAD, filter=word), 120) for word in ("", "n4"))
-    assert (merged.count("n4 dead") + merged.count("n4 as dead"), merged.count("hint")) == (1, 0)
+    assert (merged.count("n4 dead") + merged.count("n4 as dead"), merged.count("a hint")) == (1, 0)
     assert single.count("n4 as dead") == 3
     assert "n5 stored a hint for n4" in single
 

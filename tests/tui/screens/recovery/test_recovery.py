@@ -286,9 +286,10 @@ def test_the_recovery_time_excludes_the_time_that_the_node_was_down() -> None:
 
 @pytest.mark.wording
 def test_a_small_terminal_keeps_the_costs() -> None:
-    for scene in (scene_at(DEAD), scene_at(KILLED + 5 * SECOND, split_story)):
+    split = scene_at(KILLED + 5 * SECOND, split_story)
+    for scene, cost in ((scene_at(DEAD), "2 of 3 replicas"), (split, "all hints")):
         frame = paint(scene, 80, 24)
-        for label in ("2 of 3 replicas", "writes/s"):
+        for label in (cost, "writes/s"):
             assert f"│     {label} " in text(frame)
         assert all("▇" in row(frame, number) for number in (1, 2, 3))
 

@@ -193,7 +193,9 @@ def test_ownership_marks_exactly_the_replicas() -> None:
 
 
 def test_narrow_ownership_table_marks_partly_owned_columns() -> None:
-    for index, row in enumerate(ownership_rows(replace(cluster_of(5), followed_key=""), 40)):
+    for index, row in enumerate(
+        ownership_rows(replace(cluster_of(5), followed_key="", colour=False), 40)
+    ):
         pairs = zip(FIVE.owners[::2], FIVE.owners[1::2], strict=True)
         assert row[:32] == "".join("·▒■"[(index in a) + (index in b)] for a, b in pairs)
 
