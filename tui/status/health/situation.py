@@ -554,8 +554,9 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
         return None
     lacking = lacking_replicas(context)
     divided = ring_health(view, ring, membership).divided if membership.network_groups else 0
-    if divided and not context.gone:
-        text = f"The split divides the replicas of {share_of_keys(ring, divided)}"
+    is_healed = any(i.sides and not i.ended and i.stage("back").began for i in view.incidents)
+    if divided and not context.gone and not is_healed:
+        text = f"The split divides {share_of_keys(ring, divided)}"
         return statement("replicas-reduced", text, subcode="divided")
     if lacking is None:
         return _describe_full_replication(ring)
