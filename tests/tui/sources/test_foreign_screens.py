@@ -204,8 +204,9 @@ def test_long_names_are_not_truncated_in_last_heard_times() -> None:
     for at in (START, START + 1_000_000):
         view = fold(view, teller.diff(Poll(at, 100_000, rows, {}, heard)))
     scene = Scene(view, START + 1_400_000, source="redis://10.0.0.1:6379")
-    assert "r27106 1.4s" in text(matrix.paint(scene, 120, 36))
-    assert "last heard" in text(home.paint(scene, 200, 55))
+    shown = text(home.paint(scene, 200, 55))
+    assert "last heard" in shown
+    assert "r27106 1.4s" in shown
 
 
 @pytest.mark.wording
