@@ -138,7 +138,7 @@ def test_overview_omits_a_shared_host(size: tuple[int, int]) -> None:
 
 @pytest.mark.wording
 def test_the_log_names_the_reporter_and_the_subject() -> None:
-    lines = said(events.paint(scene(), 120, 36))
+    lines = said(events.paint(replace(scene(), filter="shop"), 120, 36))
     assert any("shop1@10.0.0.5 marked shop3@10.0.0.5 as dead" in line for line in lines)
     assert any("shop3@10.0.0.5 hung up" in line for line in lines)
 
