@@ -147,6 +147,9 @@ def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[Nod
     code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
     if code == "writes-refused":
         impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
+    hung = [state_of(view.nodes[name], agreement(view, now), now).hung for name in names]
+    if any(hung):
+        impact = member_state_text("paused or hung" if all(hung) else "dead or hung", names)
     step = first_step = ""
     is_explained = any(finding.alarm for finding in view.troubles)
     if is_launched(view):

@@ -89,6 +89,8 @@ async def test_dead_shard_is_followed_by_clusterdown(monkeypatch: pytest.MonkeyP
     for node in cluster.answers.values():
         node.info["cluster_state"] = "fail"
     assert (await cluster.look()).reasons[0].subcode.startswith("cluster-down")
+    late = await cluster.adapter.report([], 100_000)
+    assert late.findings[0].subcode.startswith("cluster-down"), "late replies resolve nothing"
 
 
 @pytest.mark.parametrize(
@@ -104,6 +106,7 @@ async def test_failed_replica_has_a_state_and_a_next_step(
     rewrite(cluster, "@17804 slave", "@17804 slave,fail")
     result = await cluster.look(0.2)
     assert result.reasons[0].next_step.startswith(f"{step} r7804")
+    assert ("dead" in "".join(reason.text for reason in result.reasons)) != is_hung
     lines = status_text(result)
     assert ["r7804", state] in [line.split()[:2] for line in lines]
     assert "partition" not in "".join(lines)
