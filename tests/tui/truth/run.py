@@ -1,4 +1,6 @@
-"""A simulated run that shows its facts to a dashboard, and records what really happens."""
+"""Runs a simulation, builds the dashboard's view from its events, and records the simulator's
+actual state for comparison.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,9 @@ from tui.view.model import ClusterView
 STEP_US: Final = 125 * MS
 FRAME_US: Final = 500 * MS
 REPORT_US: Final = 750 * MS
-"""The time for which a screen may lag: a node reports every 250 ms, and so does the history."""
+"""Microseconds by which a screen may lag behind the simulator. Nodes report every 250 ms, and the
+view's history is sampled at the same interval.
+"""
 FORMED_US: Final = 5 * SECOND
 FAULTS_US: Final = 14 * SECOND
 RECOVERY_US: Final = 6 * SECOND
@@ -47,7 +51,9 @@ class Truth(NamedTuple):
 
 
 def setup_of(seed: int) -> Setup:
-    """Return a run. Each hundred consecutive seeds pair every architecture with every schedule."""
+    """Return the simulation settings for a seed. Any 100 consecutive seeds cover every combination
+    of architecture and fault schedule.
+    """
     faults = NAMES[seed % len(NAMES)]
     nodes = REPORTED_FAILURE_NODES.get(faults) or Random(seed).choice((3, 5, 5))
     architecture = ARCHITECTURES[(seed + seed // len(NAMES)) % len(ARCHITECTURES)]
@@ -65,7 +71,9 @@ class Run:
             self.simulation.faults.set_episodes(episodes)
 
     def scenes(self) -> Iterator[Scene]:
-        """Yield the frames of the faults, and then those of the recovery from all of them."""
+        """Yield a scene every `FRAME_US` while faults are injected, and then during the recovery
+        after all faults are healed.
+        """
         self._advance(FORMED_US)
         yield from self._scenes_for(self.simulation.setup.duration_us)
         self.simulation.faults.heal()
@@ -102,7 +110,8 @@ class Run:
         for name in running:
             near = [s for s in sides if any(not (is_cut(name, n) and is_cut(n, name)) for n in s)]
             sides = [*(s for s in sides if s not in near), frozenset({name}).union(*near)]
-        is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES  # Even between its episodes.
+        # These schedules drop packets even when no other fault is active.
+        is_lossy = self.simulation.setup.faults in LOSSY_SCHEDULES
         has_faults = is_lossy or not self.simulation.faults.is_idle
         return Truth(self.world.now, running, frozenset(sides), has_faults)
 
@@ -110,12 +119,14 @@ class Run:
         return self.truths[-(span_us // STEP_US) - 1 :]
 
     def lasting_split(self, span_us: int = REPORT_US) -> frozenset[frozenset[NodeId]]:
-        """Return the sides, if the same split has lasted for this time."""
+        """Return the sides of the network partition if it has been unchanged for the last `span_us`
+        microseconds, and otherwise an empty set.
+        """
         splits = {truth.sides for truth in self.last(span_us)}
         return sides if len(splits) == 1 and len(sides := splits.pop()) > 1 else frozenset()
 
     def lasting_down(self, span_us: int = REPORT_US) -> set[NodeId]:
-        """Return the nodes that haven't run at any moment of this time."""
+        """Return the nodes that were down or paused for all of the last `span_us` microseconds."""
         return {*self.world.hosts}.difference(*(truth.running for truth in self.last(span_us)))
 
     def has_stopped_a_node(self) -> bool:
@@ -127,7 +138,9 @@ class Run:
         return {name: node.ring.load().get(name, 0) for name, node in running.items()}
 
     def is_calm(self, span_us: int) -> bool:
-        """Return whether the same nodes have run without any fault for this time."""
+        """Return whether the same nodes have run without any fault for the last `span_us`
+        microseconds.
+        """
         truths = self.last(span_us)
         return all(
             not t.has_faults and t.running.keys() == truths[0].running.keys() for t in truths

@@ -1,4 +1,6 @@
-"""The Members tab: the matrix, its figures, the gossip tree and the disagreements."""
+"""Tests of the Members tab: the matrix of how each node sees its peers, its statistics, the gossip
+tree and the list of disagreements.
+"""
 
 from __future__ import annotations
 

@@ -32,14 +32,16 @@ FIVE, SIX = (table(tuple(names(count))) for count in (5, 6))
 
 
 def panel(scene: Scene, width: int = 58, height: int = 27) -> Frame:
-    """Draw the picture without the marker of a key."""
+    """Draw the ring diagram without the marker that shows a key's position."""
     frame = Frame(width, height)
     paint_cluster_panel(frame, replace(scene, followed_key=""), Box(0, 0, width, height))
     return frame
 
 
 def marks(frame: Frame) -> list[tuple[str, str]]:
-    """Return the text and the colour of each number outside the band, clockwise from the top."""
+    """Return the text and the colour of each number around the ring diagram, clockwise from the
+    top.
+    """
     found: list[tuple[float, str, str]] = []
     for y, line in enumerate(frame.lines()[1:-1], 1):
         band = [match.start() for match in re.finditer("[⠁-⣿]", line)] or [frame.width]

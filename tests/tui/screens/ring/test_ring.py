@@ -73,7 +73,7 @@ def text(frame: Frame) -> str:
 
 
 def band_dots(frame: Frame) -> Counter[str]:
-    """Return the number of braille dots of each role, without the legend."""
+    """Count the braille dots in the ring diagram by colour role, excluding the legend."""
     dots: Counter[str] = Counter()
     for chars, inks in zip(frame.chars[:-1], frame.inks, strict=False):
         for char, ink in zip(chars, inks, strict=True):

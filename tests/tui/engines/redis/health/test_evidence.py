@@ -1,4 +1,6 @@
-"""The evidence of a Redis cluster, its unknown replies, and advice that depends on them."""
+"""Tests of the evidence that the Redis adapter collects before it reports a cluster as healthy, of
+replies that it doesn't recognize, and of the advice that depends on them.
+"""
 
 from __future__ import annotations
 
@@ -37,7 +39,9 @@ async def poll_after(patch: pytest.MonkeyPatch, *changes: Change, seconds: float
 
 
 def fails_without(poll: Poll, *ports: int) -> set[str]:
-    """Return the kinds of the requirements that need some of these nodes."""
+    """Return the kinds of availability requirements that would no longer be met if the nodes on
+    these ports stopped.
+    """
     assert poll.evidence is not None
     stopped = {f"r{port}" for port in ports}
     return {r.kind for r in poll.evidence.requirements if len({*r.nodes} - stopped) < r.needed}
