@@ -9,7 +9,7 @@ import sys
 import tarfile
 from collections.abc import Callable, Generator
 from concurrent.futures import CancelledError
-from contextlib import closing, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from hashlib import sha256
 from importlib.util import find_spec
 from pathlib import Path
@@ -36,6 +36,8 @@ and some of it as bytecode.
 """
 """The npm package of Pyodide has no licence file."""
 _ERROR_LINES_MAX: Final = 40
+_REMOVAL_S: Final = 600.0
+"""Longest wait for the removal of a scratch directory, which can have thousands of files."""
 
 
 class Pin(NamedTuple):
@@ -68,11 +70,14 @@ def scratch_directory(parent: Path | None = None) -> Generator[Path]:
     still run in the directory are killed, and the directory is removed.
     """
     path = (parent or Path(gettempdir())).absolute() / f"site-{os.urandom(6).hex()}"
-    with closing(CleanupProcess()) as cleanup:
+    cleanup = CleanupProcess()
+    try:
         cleanup.register_directory(path)
         cleanup.register_variable(f"TMPDIR={path}")
         path.mkdir(0o700, parents=True)
         yield path
+    finally:
+        cleanup.close(_REMOVAL_S)
 
 
 def run_tool(purpose: str, *command: str, directory: Path, stop: Event | None = None) -> None:
