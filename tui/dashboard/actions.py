@@ -133,7 +133,7 @@ class FaultQueue:
         if injector is None:
             return
         if order in ("undo", "reconnect"):
-            notice = "Undoing the last fault…" if order == "undo" else "Healing all links…"
+            notice = "Undoing the last action…" if order == "undo" else "Healing all links…"
             self._start(notice, lambda: injector.inject(order))
             return
         fault = BY_ORDER[order]

@@ -136,7 +136,7 @@ def paint_room_list(frame: Frame, scene: Scene, box: Box) -> None:
         if not room.instances:
             frame.text(state_x, y, f"{SETS[scene.glyphs].silent} no node", "bad", bg=bg)
             continue
-        place = (running or room.instances)[0]
+        place = max(running or room.instances, key=lambda instance: instance.token.number)
         text, role = _state_text_and_colour(
             scene, place, node_up=bool(running), duplicate=room.name in duplicates
         )

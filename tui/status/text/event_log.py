@@ -75,6 +75,7 @@ _ONE_WAY_SENTENCES: Final = {
 _FAULT_END_SENTENCES: Final[dict[FaultKind, str]] = {
     "kill": "{node} was restarted",
     "pause": "{node} was resumed",
+    "cut": "The link between {node} and {peers} was healed",
     "isolate": "{node}'s links were healed",
     "partition": "The links to {peers} were healed",
 }
