@@ -222,6 +222,7 @@ def describe_startup(context: VerdictContext) -> Finding | None:
         and all(first <= n.started_at <= first + JOINING_US for n in nodes)
         and all(n.previous_ring is None for n in nodes)
         and not any(n.waiting_on or n.refused_at for n in nodes)
+        and not any(t.keys or t.state == "cancelled" for n in nodes for t in n.transfers.values())
     )
     complete = len(met) == len(nodes) and context.membership.all and rings_agree
     complete = complete and not is_setting_up
