@@ -112,6 +112,7 @@ async def test_a_recording_plays_from_its_beginning_and_every_mark_can_be_jumped
             assert "kill" not in shown(app).splitlines()[-1]
 
 
+@pytest.mark.wording
 async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
     app = live()
     async with app.run_test(size=(120, 36)) as pilot:
@@ -122,7 +123,7 @@ async def test_every_screen_can_show_the_past_of_a_live_cluster() -> None:
                 break
             await pilot.press("left_square_bracket")
         assert app.displayed_scene().now == KILLED
-        death = next(line.text for line in app.feed.view.events[::-1] if line.tone == "bad")
+        death = "declared n4 dead"
         for key, screen in (("2", "ring"), ("3", "matrix"), ("5", "recovery"), ("6", "events")):
             await pilot.press(key)
             await see_screen(pilot, screen)
