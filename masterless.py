@@ -292,9 +292,9 @@ def main(argv: list[str] | None = None) -> int:
     import gc
 
     _find_own_packages()
-    gc.set_threshold(
-        50_000
-    )  # Imports create little garbage, and collecting it takes 10% of the time.
+    # Imports create little garbage, and collecting it takes 10% of the time. The dashboard and the
+    # nodes set their own thresholds later.
+    gc.set_threshold(200_000)
     try:
         return _run_command(argv)
     except ImportError as error:

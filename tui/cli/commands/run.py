@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import gc
 import os
 from collections.abc import Callable
 
@@ -140,9 +139,6 @@ def demo(args: argparse.Namespace) -> int:
             return run_async(
                 follow_demo(options, print_and_log(log, ignore_closed_pipe=is_timed), args.lasting)
             )
-        # Postpone garbage collection during the imports. The dashboard sets its own threshold
-        # later.
-        gc.set_threshold(200_000)
         # Fork before Textual is imported, so that the nodes don't inherit it.
         server = new_fork_server(inherit_modules=True) if can_draw() else None
         appearance = appearance_from_args(args)

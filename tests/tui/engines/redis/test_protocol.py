@@ -370,6 +370,18 @@ async def test_replica_lag_uses_the_offsets_that_each_node_reports_for_itself() 
     assert backlog.endswith(f"r{replica.port}")
 
 
+@pytest.mark.parametrize(("link_bytes", "requests"), [(2_000, 0), (5_000_000, 1)])
+async def test_links_are_requested_only_if_they_use_much_memory(link_bytes, requests) -> None:
+    async with Scripted(
+        f"{A} 127.0.0.1:PORT@1 myself,master - 0 0 1 connected 0-16383\n"
+    ) as server:
+        server.info = f"mem_cluster_links:{link_bytes}\r\n"
+        source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
+        await source.look()
+        await source.close()
+    assert server.orders.count("CLUSTER LINKS") == requests
+
+
 async def test_unsupported_command_is_sent_once_per_connection(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
