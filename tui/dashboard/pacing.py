@@ -28,6 +28,7 @@ from tui.recording.timeline import is_drawable
 from tui.scene import Scene
 from tui.screens.registry import PAINTERS
 from tui.status.state.system import engine_info
+from tui.view.memo import IdentityCache
 from tui.view.model import ClusterView
 
 FPS: Final = 30
@@ -83,6 +84,7 @@ class FramePacer:
         self._state, self._feed, self._on_view = state, feed, on_view
         self._painted = feed.view
         """The view of the last frame."""
+        self._last_comparison = IdentityCache[bool](1)
         self._ticked_at = self._painted_at = self._folded_at = self._first_picture_at = 0
         self._painters_pending = HAS_THREADS
         self._facts_since_paint = False
@@ -139,7 +141,7 @@ class FramePacer:
         feed, appearance, screen = self._feed, self._state.appearance, self._state.selection.screen
         has_new_facts, large = self._facts_since_paint or bool(feed.facts), bool(feed.view.sample)
         may_wait = screen in FIGURES and feed.playback.following
-        figures = may_wait and only_metrics_changed(self._painted, feed.view)
+        figures = may_wait and self._only_metrics_changed()
         interval = appearance.frame_interval_us(
             has_new_facts=has_new_facts, large=large, only_metrics_changed=figures
         )
@@ -149,6 +151,11 @@ class FramePacer:
         if screen == "home" and appearance.motion:
             return min(interval, CROWDED_STEP_US if large else STEP_US)
         return interval
+
+    def _only_metrics_changed(self) -> bool:
+        """Compare the current view with the painted one. Most ticks repeat the last comparison."""
+        views = self._painted, self._feed.view
+        return self._last_comparison.of(views, None, lambda: only_metrics_changed(*views))
 
     def _should_apply_facts(self) -> bool:
         """Return whether queued facts have waited long enough, are many, or are needed for a frame."""

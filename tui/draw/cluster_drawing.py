@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from functools import lru_cache
 from itertools import product
-from math import atan2, hypot, tau
+from math import atan2, dist, hypot, tau
 from typing import Final, NamedTuple
 
 from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, Point, ink_index
@@ -96,6 +96,19 @@ def draw_cluster(drawing: ClusterDiagram, width: int, height: int) -> Frame:
     return _ClusterPainter(drawing, width, height).paint()
 
 
+@lru_cache(maxsize=64)
+def _caption_positions(band: RingGeometry, preferred: Box, marks: tuple[Box, ...]) -> list[Box]:
+    """Return the possible positions of a caption outside the ring, nearest to `preferred` first."""
+    # A caption close to a mark would read as a part of it.
+    near = [mark for mark in marks if abs(mark.y - preferred.y) <= 3]
+    centre, radius = band.centre, band.radius
+    return [
+        box
+        for box in nearby_boxes(preferred, preferred.width // 2 + 4, 3)
+        if dist(_centre(box), centre) > radius and not overlaps(box, near, 3)
+    ]
+
+
 class _ClusterPainter:
     def __init__(self, drawing: ClusterDiagram, width: int, height: int) -> None:
         self.drawing = drawing
@@ -150,16 +163,6 @@ class _ClusterPainter:
             self.reserved.append(box)
         return box
 
-    def _label_positions_near(self, anchor: Box, rows: int) -> Iterable[Box]:
-        """Yield possible positions for a label near the box `anchor`. Only positions whose centre is
-        outside the ring are included.
-        """
-        centre_x, centre_y = self.band.centre
-        for box in nearby_boxes(anchor, anchor.width // 2 + 4, rows):
-            x, y = _centre(box)
-            if hypot(x - centre_x, y - centre_y) > self.band.radius:
-                yield box
-
     def _paint_ring_marker(self, pin: RingMarker) -> None:
         """Draw a marker at its exact position on the ring, and place its label as close to the
         marker as possible.
@@ -190,11 +193,8 @@ class _ClusterPainter:
             self._label(label, places, Ink("accent", bold=True))
         if pin.caption:
             home = Box(x - len(pin.caption) // 2, y, len(pin.caption), 1)
-            # A caption close to a mark would read as a part of it.
-            near = [mark for mark in self.marks if abs(mark.y - y) <= 3]
-            outside = filter(self._is_free, self._label_positions_near(home, 3))
-            apart = (box for box in outside if not overlaps(box, near, 3))
-            self._label(pin.caption, apart, Ink("accent"))
+            positions = _caption_positions(self.band, home, tuple(self.marks))
+            self._label(pin.caption, positions, Ink("accent"))
 
     def _paint_range_names(self) -> None:
         for part in self.drawing.ranges:

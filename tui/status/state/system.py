@@ -44,7 +44,10 @@ def engine_info(view: ClusterView) -> EngineInfo | None:
 
 def external_system_info_of(nodes: Mapping[NodeId, NodeView]) -> EngineInfo | None:
     """Return the external system that `nodes` belong to, or None if they are masterless nodes."""
-    return next((node.telling for node in nodes.values() if node.telling is not None), None)
+    for node in nodes.values():
+        if node.telling is not None:
+            return node.telling
+    return None
 
 
 def traits_of(nodes: Mapping[NodeId, NodeView]) -> SystemTraits:
