@@ -236,7 +236,7 @@ class Reaper:
                 return
             self._round = None
             self._report_wait(round_.partition, len(round_.rows), f"{round_.waiting[0]} to respond")
-        partition, rows = self._scan_for_tombstones()
+        partition, rows = self._next_partition_with_old_tombstones()
         if not rows:
             return
         blocker = self._wait_reason()
@@ -245,7 +245,7 @@ class Reaper:
             return
         self._propose_removal(partition, rows)
 
-    def _scan_for_tombstones(self) -> tuple[int, RecordPage]:
+    def _next_partition_with_old_tombstones(self) -> tuple[int, RecordPage]:
         """Find the next batch of tombstones that are old enough to be removed. Return their
         partition and the batch. Each call scans only a limited number of bytes.
         """

@@ -16,7 +16,9 @@ from cluster.client.tls import client_context
 
 
 def issue(folder: Path) -> tuple[str, ssl.SSLContext]:
-    """Return the file of a minimal CA, and a server context with its certificate for `node`."""
+    """Create a CA and a server certificate for `node`. Return the path of the CA's certificate, and
+    the server's TLS context.
+    """
     folder.mkdir()
     ca_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
 

@@ -81,7 +81,7 @@ def test_broadcast_meets_the_gossip_glomers_3d_limits() -> None:
 
 @pytest.mark.slow
 def test_broadcast_with_longer_batching_meets_the_gossip_glomers_3e_limits() -> None:
-    """Fly.io's Gossip Glomers 3e."""
+    """The limits on messages and latency come from challenge 3e of Fly.io's Gossip Glomers."""
     result = figures(flush_ms=100)
     assert result.messages_per_op < 20
     assert result.latency("0.5") < 1_000

@@ -38,7 +38,7 @@ histories = st.lists(events, max_size=40)
 
 
 class Played(Struct):
-    """The states of three processes after a history, and the expected totals."""
+    """The states of three quiz processes, and the points, answers and cheers that a merge must keep."""
 
     states: list[Quiz]
     points: dict[str, int]

@@ -252,7 +252,7 @@ class Teller:
             self.say(node, at, HintsDelivered(target, given, depth - given))
 
     def depths(self, node: NodeId) -> tuple[HintCount, ...]:
-        """Return the hint counts for a node's periodic metrics."""
+        """Return the numbers of pending hints, as a node includes them in its periodic report."""
         held = self.hints[node].items()
         return tuple(HintCount(t, c, self.oldest[node, t]) for t, c in sorted(held) if c)
 

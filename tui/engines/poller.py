@@ -358,7 +358,11 @@ class Poller(Generic[Reply]):
         async with self._slots:
             client = endpoint._client = endpoint._client or self._plugin.connect(endpoint)
             started_at = endpoint._started_at = _now()
-            timeout_s = schedule.late_timeout_s if _was_late(endpoint) else schedule.timeout_s
+            timeout_s = (
+                schedule.late_timeout_s
+                if _recently_missed_poll_deadline(endpoint)
+                else schedule.timeout_s
+            )
             try:
                 async with asyncio.timeout(
                     schedule.first_timeout_s if endpoint.reply is None else timeout_s
@@ -387,7 +391,11 @@ class Poller(Generic[Reply]):
         Return True if this call set the error, and False if the request isn't overdue or the
         endpoint already had an error.
         """
-        limit_s = self.schedule.late_timeout_s if _was_late(endpoint) else self.schedule.overdue_s
+        limit_s = (
+            self.schedule.late_timeout_s
+            if _recently_missed_poll_deadline(endpoint)
+            else self.schedule.overdue_s
+        )
         waited_s = _now() - endpoint._started_at
         if endpoint.error is not None:
             return False
@@ -518,7 +526,7 @@ def _now() -> float:
     return asyncio.get_running_loop().time()
 
 
-def _was_late(endpoint: Endpoint[Reply]) -> bool:
+def _recently_missed_poll_deadline(endpoint: Endpoint[Reply]) -> bool:
     return _now() - endpoint._late_at < LATE_MEMORY_S
 
 

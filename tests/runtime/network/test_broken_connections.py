@@ -50,7 +50,9 @@ def keyring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
 
 
 class FakeNode:
-    """A `RequestSink` that answers every request, at once or when another request is abandoned."""
+    """A `RequestSink` that responds to each request immediately. If `at_once` is false, the
+    requests wait until a client abandons one of them.
+    """
 
     def __init__(self, *, at_once: bool = True) -> None:
         self._at_once = at_once

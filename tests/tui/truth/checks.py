@@ -70,7 +70,7 @@ def ring_health(run: Run, scene: Scene) -> Faults:
 
 
 def _settled_sides(run: Run, span_us: int) -> list[frozenset[NodeId]]:
-    """Return the sides whose nodes have all used one ring for this time."""
+    """Return each group of connected nodes that has used one ring for the last `span_us`."""
     truths = run.last(span_us)
     return [
         side

@@ -121,7 +121,7 @@ def _placed_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, Pl
         boxes = [box for row in rows for box in row.split_left(row.width // 2)]
         cells = list(zip(PLOTS, boxes, strict=True))
     else:
-        cells = [(_large_chart(scene), area)]
+        cells = [(_selected_plot_name(scene), area)]
         if cells[0][0] == "latency" and area.width >= WIDE:
             halves = (
                 area.split_top(area.height // 2) if area.x else area.split_left(area.width // 2)
@@ -141,7 +141,7 @@ def _placed_charts(scene: Scene, layout: _Layout) -> Iterator[tuple[PlotName, Pl
         yield name, chart, box
 
 
-def _large_chart(scene: Scene) -> PlotName:
+def _selected_plot_name(scene: Scene) -> PlotName:
     return scene.plot or PLOTS[0]
 
 
@@ -172,7 +172,9 @@ def _paint_metric_list(frame: Frame, scene: Scene, box: Box, chart_width: int) -
     spark_width = BRIEF if inner.width >= 70 else 0
     for y, name in enumerate(PLOTS, inner.y):
         chart = CHARTS[name](scene, chart_width, 0)
-        _paint_name(frame, scene, inner.x, y, chart.title, selected=name == _large_chart(scene))
+        _paint_name(
+            frame, scene, inner.x, y, chart.title, selected=name == _selected_plot_name(scene)
+        )
         x = inner.x + 13
         if chart.has_values and spark_width:
             curve = spark(_normalized_heights(chart, spark_width), 1.0, scene.glyphs)

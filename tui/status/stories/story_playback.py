@@ -331,7 +331,9 @@ def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> St
     """Return the trace with the highest score. In a tie, the first one is chosen. To save time,
     traces that can't win are never built.
     """
-    bounds = [(_max_example_score(index, root), -position) for position, root in enumerate(roots)]
+    bounds = [
+        (_example_rank_upper_bound(index, root), -position) for position, root in enumerate(roots)
+    ]
     built: dict[tuple[tuple[bool, ...], int], Story] = {}
     for bound, order in sorted(bounds, reverse=True):
         if built and (bound, order) < max(built):
@@ -341,7 +343,7 @@ def _highest_scoring_trace(index: TraceIndex, roots: list[Fact], now: int) -> St
     return built[max(built)]
 
 
-def _max_example_score(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
+def _example_rank_upper_bound(index: TraceIndex, root: Fact) -> tuple[bool, ...]:
     """Return an upper bound on the score of an operation's trace."""
     start = root.payload
     if not isinstance(start, OperationStarted):

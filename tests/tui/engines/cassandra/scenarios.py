@@ -32,7 +32,7 @@ def start(session: Session, case: str) -> Recorded:
 
 
 def rows(cluster: Recorded, table: str, **values: str) -> Iterator[dict[str, Any]]:
-    """Yield the rows of all nodes that have the given values."""
+    """Yield each row whose columns have the given values, from the replies of all nodes."""
     for tables in cluster.nodes.values():
         yield from (row for row in tables[table] if values.items() <= row.items())
 

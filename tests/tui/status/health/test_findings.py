@@ -288,7 +288,7 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
 
 
 def outline(finding: Finding) -> str:
-    """Return the diagnosis of a finding with the node names and numbers in its text."""
+    """Format a finding as its diagnosis, followed by the node names and numbers from its message."""
     return f"{diagnosis(finding)}({' '.join(sorted({*figures(long_text(finding))}))})"
 
 

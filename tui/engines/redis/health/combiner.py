@@ -65,7 +65,7 @@ class ReplyCombiner:
             served or answers,
             key=lambda a: (not a.borrowed, number(a.info.get("cluster_current_epoch", "")), a.id),
         )
-        answers, foreign = _split_by_cluster(main, answers)
+        answers, foreign = _split_into_members_and_outsiders(main, answers)
         by_id = {answer.id: answer for answer in answers}
         counted = [a for a in answers if not a.refuses_all] or list(answers)
         owners = [[(k.id, k.slots) for k in view if k.slots] for view in distinct_views(counted)]
@@ -104,7 +104,7 @@ class ReplyCombiner:
         }
 
 
-def _split_by_cluster(
+def _split_into_members_and_outsiders(
     reference: RedisNodeAnswers, answers: Sequence[RedisNodeAnswers]
 ) -> tuple[Sequence[RedisNodeAnswers], Sequence[RedisNodeAnswers]]:
     """Split the nodes' replies into two groups: the cluster that `reference` belongs to, and all other

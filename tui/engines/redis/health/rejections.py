@@ -46,28 +46,28 @@ class PermissionErrorTracker:
         self._denied_at: dict[str, int] = {}
         """The time at which each master last denied all of its clients."""
 
-    def _track_denied_commands(self, id_: str, served: int, denied: int, at: int) -> None:
+    def _track_denied_commands(self, node_id: str, served: int, denied: int, at: int) -> None:
         """Track whether a master rejects all of its clients with permission errors. A single
         rejected client among many doesn't count.
         """
-        had_served, had_denied, since = self.counts.get(id_, (served, denied, at))
+        had_served, had_denied, since = self.counts.get(node_id, (served, denied, at))
         if served > had_served:
-            self._denied_at.pop(id_, None)
+            self._denied_at.pop(node_id, None)
         elif denied >= had_denied + DENIED_MIN:
-            self._denied_at[id_] = at
+            self._denied_at[node_id] = at
         elif at - since < REFUSED_US:
-            self.counts[id_] = had_served, had_denied, since
+            self.counts[node_id] = had_served, had_denied, since
             return
-        self.counts[id_] = served, denied, at
+        self.counts[node_id] = served, denied, at
 
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
-        for id_, answer in poll.answers.items():
+        for node_id, answer in poll.answers.items():
             if answer.own.slots and (denied := count_denied_commands(answer.info)):
                 served = sum(calls(name, value) for name, value in answer.info.items())
-                self._track_denied_commands(id_, served, denied, poll.at)
+                self._track_denied_commands(node_id, served, denied, poll.at)
         ids = [
-            id_ for id_, at in self._denied_at.items()
-            if poll.at - at < REFUSED_US and id_ in poll.answers and poll.slots.of(id_)
+            node_id for node_id, at in self._denied_at.items()
+            if poll.at - at < REFUSED_US and node_id in poll.answers and poll.slots.of(node_id)
         ]  # fmt: skip
         if ids:
             names = poll.names_of(ids)
@@ -93,23 +93,26 @@ class WriteErrorTracker:
         refusing: dict[str, str] = {}
         errors: set[str] = set()
         doubtful: list[str] = []
-        for id_, answer in poll.answers.items():
+        for node_id, answer in poll.answers.items():
             counts = {error: _error_count(answer.info, error) for error in REFUSALS}
-            for error, count in self.counts.get(id_, counts).items():
+            for error, count in self.counts.get(node_id, counts).items():
                 if counts[error] > count:
-                    self._rejected_at[id_, error] = poll.at
-            self.counts[id_] = counts
-            if not answer.own.slots or answer.refuses_all or not poll.slots.of(id_):
+                    self._rejected_at[node_id, error] = poll.at
+            self.counts[node_id] = counts
+            if not answer.own.slots or answer.refuses_all or not poll.slots.of(node_id):
                 continue
             error, cause = write_error_and_cause(answer.info)
             for recent_error in REFUSALS if not error else ():
-                if poll.at - self._rejected_at.get((id_, recent_error), -REFUSED_US) < REFUSED_US:
+                if (
+                    poll.at - self._rejected_at.get((node_id, recent_error), -REFUSED_US)
+                    < REFUSED_US
+                ):
                     error, cause = recent_error, REFUSALS[recent_error]
             if error in REFUSALS:
-                refusing[id_] = f"{poll.name(id_)} {cause} ({error})"
+                refusing[node_id] = f"{poll.name(node_id)} {cause} ({error})"
                 errors.add(error)
             elif error:
-                doubtful.append(id_)
+                doubtful.append(node_id)
         if refusing:
             ranges = poll.slots_of(refusing)
             impact = f"Writes to {slots_text(ranges)} fail"
@@ -125,10 +128,10 @@ class WriteErrorTracker:
                 short_cause=causes[0], subcode="-".join(sorted(errors)).lower(),
             )  # fmt: skip
             yield CandidateFinding(finding, lasts)
-        for id_ in doubtful:
-            name = poll.name(id_)
+        for node_id in doubtful:
+            name = poll.name(node_id)
             short = "writes fail by default"
-            cause = f"by default, it then rejects writes to {slots_text(poll.slots.of(id_))}"
+            cause = f"by default, it then rejects writes to {slots_text(poll.slots.of(node_id))}"
             impact = f"{name} cannot save to disk"
             finding = Finding(
                 "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed"
@@ -180,10 +183,10 @@ def write_error_and_cause(info: Mapping[str, str]) -> tuple[str, str]:
 def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report masters that serve reads but have paused writes. A failover also does so briefly."""
     by_reason: dict[str, list[str]] = {}
-    for id_, answer in poll.answers.items():
+    for node_id, answer in poll.answers.items():
         paused = answer.info.get("paused_actions", "none") != "none"
-        if paused and not answer.refuses_all and poll.slots.of(id_):
-            by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(id_)
+        if paused and not answer.refuses_all and poll.slots.of(node_id):
+            by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(node_id)
     for reason, ids in by_reason.items():
         names = poll.names_of(ids)
         ranges = poll.slots_of(ids)
