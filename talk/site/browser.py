@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final
+from functools import cached_property
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec import Struct
@@ -28,7 +29,7 @@ from talk.site.bridge import (
     PageMessage,
     WebWorker,
 )
-from talk.site.page_app import PageApp, PageStatus
+from talk.site.page_app import PageApp, PageStatus, describe_lesson_list
 from tui.app import connect_simulation, sim_dashboard_options
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.feed import FactSink, FactSource
@@ -37,6 +38,9 @@ from tui.draw.themes import AppearanceOptions
 from tui.names import TABS_BY_NAME
 from tui.scene import Scene
 from tui.sources.simulated import SESSION, SimSource
+
+if TYPE_CHECKING:
+    from talk.learn.menu import LessonMenu
 
 LEAD_IN_US: Final = 2 * SECOND
 """Simulated time for which a shared run plays before its first action."""
@@ -65,14 +69,28 @@ class PageCluster(PageApp):
             return source, source
 
         options = sim_dashboard_options(source, appearance, link)
-        options = replace(options, greeting=link_notice(link, fingerprint), tutorial=True)
+        options = replace(
+            options,
+            greeting=link_notice(link, fingerprint),
+            tutorial=True,
+            lesson_list=lambda: self.menu,
+        )
         super().__init__(
             begin, options, now=lambda view: max(source.now, view.at), clockwork=source
         )
         connect_simulation(self, source)
 
+    @cached_property
+    def menu(self) -> LessonMenu:
+        """The list of lessons. Its modules are loaded only when the visitor first opens it."""
+        from talk.site.tutorial import create_lesson_list
+
+        return create_lesson_list(self.page)
+
     def status(self, scene: Scene) -> PageStatus:
         status, step = super().status(scene), scene.stepping
+        if self._lesson_list is not None:
+            return describe_lesson_list(replace(status, live=True), self.menu)
         return replace(
             status,
             live=bool(status.verdict) and not self.source.rewinding_to,
@@ -95,8 +113,10 @@ class PageCluster(PageApp):
                 "split": running[: len(running) // 2],
             }
             self.command_line.run_command(f"{name} {','.join(targets.get(name, ()))}")
-        else:
-            super().press_button(name)
+        elif name == "switch" and self._lesson_list is not None:
+            self.do("back")
+        elif name in ("switch", "next"):
+            self.switch_program()
 
     def _running_nodes(self) -> list[NodeId]:
         return [name for name, node in self.feed.view.nodes.items() if node.process == "running"]
@@ -129,9 +149,8 @@ class Site:
         """Run until the page is closed. Raise the error of an app that fails."""
         WORKER_FACTORY.set(self._start_worker)
         link, appearance = self._read_link(), AppearanceOptions(motion=self._visit.motion)
-        is_tutorial = bool(link.lesson)
         while True:
-            if is_tutorial:
+            if link.lesson:
                 from talk.site.tutorial import create_tutorial
 
                 self.app = app = create_tutorial(self._page, link.lesson, appearance)
@@ -141,7 +160,7 @@ class Site:
             await app.run_async()
             if (error := app.failure or app._exception) is not None:
                 raise error
-            link, is_tutorial = Link(), not is_tutorial
+            link = Link(lesson=app.menu.lesson.number) if isinstance(app, PageCluster) else Link()
 
     def _read_link(self) -> Link:
         try:

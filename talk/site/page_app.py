@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -16,6 +16,9 @@ from tui.names import Action
 from tui.recording.timeline import is_drawable
 from tui.scene import Scene
 from tui.status.health.verdict import verdict
+
+if TYPE_CHECKING:
+    from talk.learn.menu import LessonMenu
 
 NEEDS_A_TERMINAL: Final[dict[Action, str]] = {
     "save": f"Saving a recording needs the terminal version ({PROGRAM} sim). Use Share here.",
@@ -31,6 +34,9 @@ class PageStatus(Struct, frozen=True):
     """The state that the page shows outside the terminal, mostly for screen readers."""
 
     mode: str = "cluster"
+    """The running app, "cluster" or "tutorial"."""
+    in_list: bool = False
+    """Whether the list of lessons is open."""
     live: bool = False
     """Whether the frame shows the present of a cluster, or the tutorial."""
     verdict: str = ""
@@ -42,6 +48,17 @@ class PageStatus(Struct, frozen=True):
     """The key that continues the lesson, and what it does."""
     button: str = ""
     """What the page's button for that key does. It is empty if the button is disabled."""
+
+
+def describe_lesson_list(status: PageStatus, menu: LessonMenu) -> PageStatus:
+    """Return `status` with the text and the button for the highlighted lesson."""
+    lesson, label = menu.lesson, "Open this lesson."
+    texts = (
+        f"Lesson {lesson.number} of {len(menu.lessons)}: {lesson.title}",
+        "Completed. " * (lesson.progress_id in menu.completed.names)
+        + "The up and down arrows choose a lesson.",
+    )
+    return replace(status, in_list=True, paragraphs=texts, prompt=("enter", label), button=label)
 
 
 class PageApp(MasterlessApp):

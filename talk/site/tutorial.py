@@ -15,10 +15,11 @@ from talk.learn.card_text import card_sections, next_key_prompt
 from talk.learn.cli import SEED
 from talk.learn.controls import control_for_action
 from talk.learn.lesson import Lesson
+from talk.learn.menu import LessonMenu
 from talk.learn.progress import CompletedLessons
 from talk.pictures.animations import Film
 from talk.site.bridge import PROGRESS_FILE, Page
-from talk.site.page_app import PageApp, PageStatus
+from talk.site.page_app import PageApp, PageStatus, describe_lesson_list
 from tui.draw.themes import AppearanceOptions
 from tui.keys import BOUND
 from tui.scene import Scene
@@ -53,12 +54,7 @@ class PageTutorial(PageApp, TutorialApp):
     def status(self, scene: Scene) -> PageStatus:
         status = replace(super().status(scene), mode="tutorial", live=True)
         if self.in_menu:
-            lesson = self.menu.lesson
-            done = " Completed." if lesson.progress_id in self.completed.names else ""
-            entry = f"Lesson {lesson.number} of {len(self.lessons)}: {lesson.title}.{done}"
-            texts = (entry, "The up and down arrows choose a lesson.")
-            label = "Open this lesson."
-            return replace(status, paragraphs=texts, prompt=("enter", label), button=label)
+            return describe_lesson_list(status, self.menu)
         if (session := self.session) is None or self._is_starting():
             return status
         state = session.state
@@ -87,15 +83,25 @@ class PageTutorial(PageApp, TutorialApp):
         )
 
 
+def _open_progress(page: Page) -> CompletedLessons:
+    """Return the completed lessons. The page stores each change in the browser."""
+    return CompletedLessons(
+        PROGRESS_FILE, lambda: page.send("progress", text=PROGRESS_FILE.read_text("utf-8"))
+    )
+
+
+def create_lesson_list(page: Page) -> LessonMenu:
+    """Create the list of lessons that opens over the running cluster."""
+    return LessonMenu(load_lessons()[0], _open_progress(page))
+
+
 def create_tutorial(page: Page, number: int, appearance: AppearanceOptions) -> PageTutorial:
     """Create the tutorial. It starts the lesson with this number, or else shows the list."""
     lessons, film = load_lessons()
     first = next((lesson for lesson in lessons if lesson.number == number), None)
     if number and first is None:
         page.send("warning", text=f"This site has no lesson {number}. Choose one from the list.")
-    completed = CompletedLessons(
-        PROGRESS_FILE, lambda: page.send("progress", text=PROGRESS_FILE.read_text("utf-8"))
-    )
+    completed = _open_progress(page)
     app = PageTutorial(lessons, first, lambda: PacedLessonBackend(SEED), completed, appearance)
     app.animations.film = film
     return app

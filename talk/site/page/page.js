@@ -106,7 +106,7 @@ function showStatus({ status: next }) {
   // A warning is about the run that ends here.
   if (next.mode !== shown.mode && shown.live) element("warning").textContent = "";
   shown = next;
-  document.body.dataset.mode = shown.mode;
+  document.body.dataset.mode = shown.in_list ? "list" : shown.mode;
   if (shown.verdict && document.body.dataset.state === "loading") document.body.dataset.state = "replaying";
   if (shown.live && document.body.dataset.state !== "live") {
     document.body.dataset.state = "live";

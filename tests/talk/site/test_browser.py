@@ -123,6 +123,10 @@ async def test_a_visitor_kills_a_node_and_shares_the_run(host: Host) -> None:
     await wait_for(page, LIVE)
     await click(page, "[data-button=kill]")
     await wait_for(page, f"{VERDICT}.includes('n3')")
+    for button, mode in ((".cluster", "list"), (".tutorial", "cluster")):
+        await click(page, f"{button}[data-button=switch]")
+        await wait_for(page, f"document.body.dataset.mode === '{mode}'")
+    assert "n3" in await page.evaluate(VERDICT), "the list of lessons replaced the cluster"
     for screen, digit in TAB_DIGITS.items():
         await page.press(digit)
         await asyncio.sleep(0.2)  # An exception while drawing the screen would stop the app.
@@ -184,6 +188,7 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
     await wait_for(page, "!document.hidden")
     await click(page, ".cluster[data-button=switch]")
     await wait_for(page, f"{SCREEN}.includes('A lesson of our course')")
+    await click(page, "#next")
     await wait_for(page, f"!{WARNING}")
     buttons: dict[str, bool] = {}
     async with asyncio.timeout(2 * PATIENCE_S):
