@@ -99,6 +99,8 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
         await pilot.press("6")
         await see_screen(pilot, "events")
         await see_cluster(pilot)
+        await pilot.press("slash", "n", "enter")  # Only the single reports overflow the panel.
+        await see(pilot, lambda: "n4" in shown(app).splitlines()[21])
         newest = shown(app).splitlines()[21]
         await turn(pilot, -1, (10, 6))
         await see(pilot, lambda: shown(app).splitlines()[21] != newest)
