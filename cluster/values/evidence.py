@@ -41,6 +41,8 @@ class Requirement(Struct, frozen=True, array_like=True):
     """If set, every range of this ring needs `needed` of its owners to be among `nodes`."""
     leader: NodeId = NOBODY
     """The node whose failure interrupts the subject until another of `nodes` has taken over."""
+    notes: tuple[str, ...] = ()
+    """Sentences about the causes and the further effects of the subject's failure."""
 
 
 class Evidence(Struct, frozen=True, array_like=True):

@@ -35,6 +35,7 @@ from tests.store.test_transfers import loaded, slow
 from tests.tui.story import (
     DEAD,
     QUIET,
+    SUSPECTED,
     story,
     view_at,
 )
@@ -249,6 +250,10 @@ WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
     "status-hung": (
         lambda: status_with(DEAD, N4, window_fails=HANGS),
         ["n4 is paused or hung: run kill -CONT on its process"],
+    ),
+    "status-suspect": (
+        lambda: status_with(SUSPECTED + 100_000, N4, window_fails=HANGS),
+        ["Check n4 with ps"],
     ),
     "status-ended": (
         lambda: status_with(DEAD, N4, window_fails=REFUSES),

@@ -8,6 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from cluster.values.findings import STILL_SERVING_PREFIX
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.cli.text.layout import clock, fitted_table, wrapped
@@ -22,9 +23,10 @@ from tui.cli.text.observed_report import (
 from tui.cli.text.status_report import NodeStatus, PredictionStatus, RuleStatus, Status
 from tui.status.health.causes import CAUSES
 from tui.status.health.checks import member_state_text
+from tui.status.health.restarts import serves_despite_failures
 from tui.status.health.verdict import age_text, verdict
 from tui.status.state.observed import skipped_text
-from tui.status.text.finding_text import describe
+from tui.status.text.finding_text import describe, mid_sentence
 from tui.view.format import counted, joined
 from tui.view.model import ClusterView
 
@@ -74,9 +76,8 @@ def _prediction_lines(prediction: PredictionStatus | None) -> list[str]:
         if each.ranges is None:
             needs = f"it needs {counted(each.needed, 'node')}, and {len(each.remaining) or 'none'} would remain"
         lines.append(f"{label}: {each.text}; {needs}.")
-    lines += [
-        f"Interrupted until another node takes over: {each}." for each in prediction.failovers
-    ]
+    lines += dict.fromkeys(f"{note}." for each in prediction.failures for note in each.notes)
+    lines += [f"A failover would briefly interrupt {each}." for each in prediction.failovers]
     return [heading, *(f"  {line}" for line in truncate_lines(lines, "line", "status --json")), ""]
 
 
@@ -85,6 +86,8 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
     has its own line, with its full cause and its next step.
     """
     line = verdict(view, now)
+    if serves_despite_failures(view, now):
+        return [f"{STILL_SERVING_PREFIX}{mid_sentence(line.whole, view.nodes)}"]
     if not any(finding.alarm or finding.next_step for finding in view.troubles):
         return [line.whole]
     lines: list[str] = []
@@ -241,6 +244,12 @@ def _recovery_advice(report: Status) -> list[str]:
         verb, processes = ("is", "its process") if len(stuck) == 1 else ("are", "their processes")
         lines.append(
             f"{joined(stuck, len(stuck))} {verb} paused or hung: run kill -CONT on {processes}."
+        )
+    silent = (node.name for node in report.nodes if node.state == "suspect" and not node.reporting)
+    if suspects := [NodeId(name) for name in silent if name not in misconfigured]:
+        lines.append(
+            f"Check {joined(suspects, len(suspects))} with ps: resume a paused process with "
+            "kill -CONT, restart one that has exited, or else test the network."
         )
     lost = [NodeId(name) for name in down if name not in (*partitioned, *stuck, *misconfigured)]
     if lost:

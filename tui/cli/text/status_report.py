@@ -51,7 +51,10 @@ from tui.status.state.placement import owned_partitions
 from tui.status.state.requirements import margin, shortfalls
 from tui.status.state.system import engine_info, reports
 from tui.status.text.external_systems import with_operator_advice
+from tui.view.format import abbreviate_names, joined
 from tui.view.model import ClusterView, NodeView
+
+_LABEL_WIDTH_MAX: Final = 24
 
 
 class RuleStatus(Struct, frozen=True):
@@ -228,6 +231,7 @@ class FailureStatus(Struct, frozen=True):
     already: bool
     """Whether the subject has too few nodes even now."""
     text: str
+    notes: list[str] = []
 
 
 class PredictionStatus(Struct, frozen=True):
@@ -363,6 +367,23 @@ def _without_steps(recovery: NodeRecovery) -> NodeRecovery:
     return replace(recovery, stages=tuple(stages))
 
 
+def _find_node(view: ClusterView, members: list[NodeId], text: str) -> NodeId:
+    """Return the member with this name, address or short name. Raises ValueError unless there is
+    exactly one. The short names include the dashboard's labels of any width.
+    """
+    if text in members:
+        return NodeId(text)
+    labels = [abbreviate_names(members, width) for width in range(2, _LABEL_WIDTH_MAX)]
+    found = [n.name for n in view.nodes.values() if text and text in (n.gossip, n.window)]
+    found = found or [n for n in members if text in (*n.split("@"), n.partition(".")[0])]
+    found = found or [n for n in members if any(each.get(n) == text for each in labels)]
+    if not found:
+        raise ValueError(f"no node is named {text!r}. The nodes are {', '.join(members)}.")
+    if len(found) > 1:
+        raise ValueError(f"{text!r} matches {joined(found)}. Specify the full name.")
+    return found[0]
+
+
 def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionStatus:
     """Build the result of `status --without` for nodes that are given by name or by address.
 
@@ -374,19 +395,8 @@ def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionS
             "cannot predict the effect of a failure for this system, because the effect depends on "
             "the application. masterless, Redis, etcd, Cassandra, CouchDB and RabbitMQ are supported."
         )
-    members = dict.fromkeys((*view.nodes, *evidence.members))
-    known: dict[str, NodeId] = {
-        address: node.name
-        for node in view.nodes.values()
-        for address in (node.gossip, node.window)
-        if address
-    }
-    known |= {name: name for name in members}
-    stopped: list[NodeId] = []
-    for name in names:
-        if name not in known:
-            raise ValueError(f"no node is named {name!r}. The nodes are {', '.join(members)}.")
-        stopped += [known[name]] if known[name] not in stopped else []
+    members = list(dict.fromkeys((*view.nodes, *evidence.members)))
+    stopped = list(dict.fromkeys(_find_node(view, members, name) for name in names))
     outcome, failures, failovers, doubts = predict(view, now, stopped)
     unmet = [each.requirement for each in shortfalls(evidence)]
     rows: list[FailureStatus] = []
@@ -403,6 +413,7 @@ def prediction(view: ClusterView, now: int, names: Iterable[str]) -> PredictionS
                 fraction,
                 need in unmet,
                 shortfall_text(failure),
+                list(need.notes),
             )
         )
     return PredictionStatus(stopped, outcome, rows, failovers, _check_statuses(doubts))

@@ -131,7 +131,7 @@ def describe_single_points(evidence: Evidence) -> Finding | None:
     _, points, fragile, _ = margin(evidence)
     if not points:
         return None
-    who = singular_or_plural(points, points[0], f"any one of {joined(points)}")
+    who = " or ".join(points) if len(points) <= NAMES_MAX else f"any of {joined(points)}"
     who = "any node" if 1 < len(points) == len(evidence.members) else who
     example = "part of the service, such as " if len(fragile) > 1 else ""
     text = f"The failure of {who} would break {example}{fragile[0]}"

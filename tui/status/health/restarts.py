@@ -9,6 +9,7 @@ from cluster.values.evidence import Requirement
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.status.health.alarms import alarms
+from tui.status.health.checks import MEMBER_STATES
 from tui.status.health.evidence import describe_single_points, first_and_more
 from tui.status.health.findings import assess_health
 from tui.status.health.room_checks import FIXED_BY_RESTARTS
@@ -63,6 +64,20 @@ def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Predict
         doubts = [SkippedCheck("the remaining nodes", mid_sentence(r, view.nodes)) for r in reasons]
     outcome = "unknown" if doubts else "fails" if failures else "safe"
     return Prediction(outcome, failures, failovers, doubts)
+
+
+def serves_despite_failures(view: ClusterView, now: int) -> bool:
+    """Return whether absent nodes are the only problem of a masterless cluster, and the reporting
+    nodes are enough for all reads and writes.
+    """
+    if engine_info(view) is not None or architecture_of(view) != "masterless":
+        return False
+    problems = alarms(view, now)
+    if not problems or any(f.subcode not in MEMBER_STATES for f in problems):
+        return False
+    absent = view.nodes.keys() - agreement(view, now).observers
+    are_absent = all(absent.issuperset(problem.nodes) for problem in problems)
+    return are_absent and predict(view, now, absent).outcome == "safe"
 
 
 def restart_warnings(view: ClusterView, now: int) -> list[str]:

@@ -14,6 +14,7 @@ from cluster.inputs import DrainCommand
 from cluster.rooms.json_room import JsonRoom
 from cluster.store.ring import partition_of
 from tui.api.simulation import Simulation
+from tui.status.health.restarts import serves_despite_failures
 
 PARTITIONS = 8
 CONFIG = replace(
@@ -88,6 +89,14 @@ def test_prediction_matches_a_kill_during_transfers(change: str, victim: str) ->
     assert status.operations
     assert "operation" in kinds or victim != "n4"
     assert (kinds <= {"operation"}) == requests_succeed_without(cluster, [victim])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("victims", [["n3"], ["n2", "n3"]])
+def test_status_reports_whether_the_survivors_serve(victims: list[str]) -> None:
+    cluster = start(3, 1, "masterless")
+    is_served = requests_succeed_without(cluster, victims)
+    assert serves_despite_failures(cluster.status().view, cluster._world.now) == is_served
 
 
 class Counter(JsonRoom):
