@@ -180,6 +180,7 @@ def check_passwords(
             protected.append(name)
         elif has_password and subcode == "wrong-password":
             rejecting.append(name)
+    step = "give all nodes the same requirepass and masterauth"
     if rejecting and protected:
         impact = (
             f"{joined(sorted(rejecting))} {'rejects' if len(rejecting) == 1 else 'reject'} "
@@ -187,7 +188,11 @@ def check_passwords(
         )
         cause = "the other nodes accept it"
         nodes = tuple(sorted(rejecting))
-        return (Finding("queries-refused", impact, cause, nodes, subcode="password-differs"),)
+        return (
+            Finding(
+                "queries-refused", impact, cause, nodes, next_step=step, subcode="password-differs"
+            ),
+        )
     if not (unprotected and protected):
         return ()
     minority = sorted(unprotected if len(unprotected) < len(protected) else protected)
@@ -204,7 +209,7 @@ def check_passwords(
         subcode = "password-not-set"
     finding = Finding(
         "queries-refused", impact, f"{short}, {others}", tuple(minority),
-        short_cause=short, subcode=subcode,
+        next_step=step, short_cause=short, subcode=subcode,
     )  # fmt: skip
     return (finding,)
 

@@ -50,6 +50,7 @@ class Answers(Struct):
     nodes: list[str] = field(default_factory=list[str])
     info: dict[str, str] = field(default_factory=dict[str, str])
     clients: list[str] = field(default_factory=list[str])
+    dry_run: str = "OK"
 
 
 def read_case(name: str) -> dict[str, Answers]:
@@ -152,6 +153,8 @@ class Recorded:
                 return ["min-replicas-to-write", self.wanted]
             case "CLIENT LIST TYPE normal":
                 return "\n".join(node.clients)
+            case _ if asked.startswith("ACL DRYRUN"):
+                return node.dry_run
             case _:
                 return ""
 

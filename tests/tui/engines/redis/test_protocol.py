@@ -112,7 +112,9 @@ class Scripted:
             await writer.drain()
 
     def _answer(self, words: list[str]) -> bytes:
-        order = " ".join(words[:2]) if words[0] in ("CLUSTER", "CLIENT", "CONFIG") else words[0]
+        order = (
+            " ".join(words[:2]) if words[0] in ("CLUSTER", "CLIENT", "CONFIG", "ACL") else words[0]
+        )
         self.orders.append(order)
         if order in self.lists:
             return resp(self.lists[order])
@@ -143,7 +145,7 @@ async def test_only_allowed_commands_are_sent() -> None:
         for _ in range(3):
             await source.look()
         await source.close()
-        assert set(server.orders) == ALLOWED
+        assert set(server.orders) == ALLOWED - {"ACL DRYRUN"}  # Only the default user sends it.
         assert not {word for order in ALLOWED for word in order.split()} & CHANGING
 
 

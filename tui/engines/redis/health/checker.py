@@ -32,6 +32,8 @@ from tui.engines.redis.health.rejections import (
     PermissionErrorTracker,
     WriteErrorTracker,
     check_paused_writes,
+    check_redirects,
+    check_write_permissions,
 )
 from tui.engines.redis.health.replicas import check_replicas, check_storage
 from tui.engines.redis.health.resync import ResyncLoopTracker
@@ -91,6 +93,7 @@ class RedisHealthChecker:
         candidates = [
             *check_rejected_queries(case), *check_unresponsive_masters(case), *extra_findings, *self._permissions.check(case),
             *check_two_clusters(case), *check_disputed_slots(case), *self._writes.check(case),
+            *check_redirects(case), *check_write_permissions(case),
             *check_paused_writes(case), *self._losses.check(case, first_poll_at),
             *self._migrations.check(case, first_poll_at), *self._resync_loops.check(case),
             *check_replicas(case, self._resync_loops.looping), *check_storage(case),

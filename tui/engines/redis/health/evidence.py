@@ -10,7 +10,7 @@ from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
 from tui.engines.redis.health.queries import is_electable, voting_masters
-from tui.engines.redis.health.rejections import MIN_REPLICAS, write_error_and_cause
+from tui.engines.redis.health.rejections import MAY_WRITE, MIN_REPLICAS, write_error_and_cause
 from tui.engines.redis.health.replicas import is_link_down, is_replica_paused, is_syncing
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import PollResult, slots_text
@@ -18,6 +18,9 @@ from tui.view.format import joined
 
 _GOOD_REPLICAS = "min_slaves_good_slaves"
 """The `INFO` field that exists only if `min-replicas-to-write` is set."""
+_FULL_COVERAGE = (
+    "All other slots then fail too (CLUSTERDOWN), unless cluster-require-full-coverage is no"
+)
 
 
 def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
@@ -48,12 +51,21 @@ def _shard_requirements(
     slots, name, info = slots_text(master.slots), poll.name(master.id), poll.info_of(master.id)
     own = [] if poll.is_dead(master.id) or master.id in poll.outages else [master.id]
     candidates = [r.id for r in replicas if is_electable(poll, r) and _can_win(poll, r)]
-    yield Requirement("data", slots, tuple(poll.names_of((*own, *candidates))), leader=name)
+    notes = [
+        f"{poll.name(r.id)} can't take over, because {_obstacle(poll, r)}"
+        for r in replicas
+        if r.id not in candidates
+    ]
+    notes += [_FULL_COVERAGE] * (len(poll.masters) > 1)
+    nodes = tuple(poll.names_of((*own, *candidates)))
+    yield Requirement("data", slots, nodes, leader=name, notes=tuple(notes))
     minimum = max(number(info.get(MIN_REPLICAS, "")), 1)
     others = len(replicas) - 1
     # The cluster doesn't prefer a candidate that would accept writes.
-    if own and any(_would_reject_writes(poll, id_, minimum > others) for id_ in candidates):
-        yield Requirement("data", f"writes to {slots}", (name,))
+    rejecting = [id_ for id_ in candidates if _would_reject_writes(poll, id_, minimum > others)]
+    if own and rejecting:
+        note = f"{joined(poll.names_of(rejecting))} would not accept writes after a failover"
+        yield Requirement("data", f"writes to {slots}", (name,), notes=(note,))
     linked = [r.id for r in replicas if r.id not in poll.outages and not poll.is_dead(r.id)]
     if _GOOD_REPLICAS in info and min(number(info[_GOOD_REPLICAS]), len(linked)) >= minimum:
         # A promoted replica that has the same setting needs that many replicas too.
@@ -61,6 +73,16 @@ def _shard_requirements(
         nodes = tuple(poll.names_of((*writers, *linked)))
         subject = f"writes to {slots} ({MIN_REPLICAS})"
         yield Requirement("data", subject, nodes, minimum + len(writers))
+
+
+def _obstacle(poll: PollResult, replica: NodesLine) -> str:
+    """Return the reason why a replica is not a candidate in a failover."""
+    own = poll.answers[replica.id].own if replica.id in poll.answers else replica
+    if poll.is_dead(replica.id) or replica.id in poll.outages:
+        return "it is unavailable"
+    if "nofailover" in replica.flags | own.flags:
+        return "it has cluster-replica-no-failover yes"
+    return "it reaches too few masters" if is_electable(poll, replica) else "it has no recent copy"
 
 
 def _can_win(poll: PollResult, replica: NodesLine) -> bool:
@@ -74,6 +96,11 @@ def _would_reject_writes(poll: PollResult, replica: str, lacks_replicas: bool) -
     """Return whether a replica would reject or block writes after its promotion."""
     info = poll.info_of(replica)
     if write_error_and_cause(info)[0] in ("MISCONF", "SAVE", "OOM") or is_replica_paused(info):
+        return True
+    if (
+        info.get(MAY_WRITE) == "no"
+        and poll.info_of(poll.lines[replica].master).get(MAY_WRITE) == "yes"
+    ):
         return True
     return lacks_replicas and _GOOD_REPLICAS in info
 

@@ -1,4 +1,4 @@
-"""Detects Redis masters that are up, but reject or pause writes or deny all their clients."""
+"""Detects Redis masters that are up, but reject or pause writes, or deny or misdirect clients."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import parse_key_count
 from tui.engines.redis.replies import calls, count_denied_commands, number
 from tui.engines.redis.slots import LASTS_US, PollResult, slots_text
-from tui.view.format import joined, size
+from tui.view.format import joined, size, with_verb
 
 PAUSED_US: Final = 2_000_000
 """A write pause must last this long to be reported. A failover pauses writes for less, and a
@@ -24,6 +24,9 @@ MIN_REPLICAS: Final = "min-replicas-to-write"
 """The setting that is stored beside the `INFO` fields. `INFO` has only the number of good replicas,
 not the required number.
 """
+MAY_WRITE: Final = "may-write"
+"""The field beside those of `INFO` that has the result of `ACL DRYRUN`: "yes" or "no"."""
+NO_ENDPOINT: Final = "no-endpoint"
 DENIED_MIN: Final = 10
 """Number of NOPERM errors, without any successful command, that indicates a problem for all
 clients.
@@ -35,6 +38,12 @@ REFUSALS: Final = {
     "READONLY": "considers itself a replica",
 }
 """The errors with which a master rejects writes, and their causes."""
+_REMEDIES: Final = {
+    "MISCONF": "check the log and the free disk space",
+    "OOM": "raise maxmemory if the host has free memory, or delete unneeded keys",
+    "NOREPLICAS": f"compare the connected replicas with {MIN_REPLICAS}",
+    "READONLY": "compare ROLE with CLUSTER NODES",
+}
 
 
 class PermissionErrorTracker:
@@ -126,6 +135,7 @@ class WriteErrorTracker:
             finding = Finding(
                 "writes-refused", impact, ", ".join(causes), nodes,
                 short_cause=causes[0], subcode="-".join(sorted(errors)).lower(),
+                next_step="; ".join(_REMEDIES[error] for error in sorted(errors)),
             )  # fmt: skip
             yield CandidateFinding(finding, lasts)
         for node_id in doubtful:
@@ -134,9 +144,45 @@ class WriteErrorTracker:
             cause = f"by default, it then rejects writes to {slots_text(poll.slots.of(node_id))}"
             impact = f"{name} cannot save to disk"
             finding = Finding(
-                "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed"
-            )
+                "writes-refused", impact, cause, (name,), short_cause=short, subcode="save-failed",
+                next_step=_REMEDIES["MISCONF"],
+            )  # fmt: skip
             yield CandidateFinding(finding)
+
+
+def check_write_permissions(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report masters on which the default user can't write. A user that is read-only on all nodes
+    is taken to be deliberate.
+    """
+    results = {id_: answer.info.get(MAY_WRITE) for id_, answer in poll.answers.items()}
+    ids = [id_ for id_, result in results.items() if result == "no" and poll.slots.of(id_)]
+    if ids and "yes" in results.values():
+        names = poll.names_of(ids)
+        cause = f"the default user can't write on {joined(names)}"
+        finding = Finding(
+            "writes-refused", f"Writes to {slots_text(poll.slots_of(ids))} fail (NOPERM)",
+            f"{cause}, but can on other nodes", tuple(names), short_cause=cause,
+            next_step="compare ACL GETUSER default on all nodes", subcode="acl-differs",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
+
+
+def check_redirects(poll: PollResult) -> Iterator[CandidateFinding]:
+    """Report nodes that redirect clients by hostname to a master that announces none."""
+    pairs = [
+        (id_, target) for id_, answer in poll.answers.items()
+        for target, entry in answer.offsets.items() if not entry.has_endpoint and poll.slots.of(target)
+    ]  # fmt: skip
+    if pairs:
+        sources, targets = (poll.names_of({*ids}) for ids in zip(*pairs, strict=True))
+        finding = Finding(
+            "queries-refused", f"{with_verb(sources, 'redirects', 'redirect')} clients to an unknown host",
+            f"{with_verb(targets, 'announces', 'announce')} no hostname", tuple(sources),
+            next_step="set cluster-announce-hostname on all nodes, or set "
+            f"cluster-preferred-endpoint-type to ip on {joined(sources)}",
+            short_step="set cluster-announce-hostname", subcode=NO_ENDPOINT,
+        )  # fmt: skip
+        yield CandidateFinding(finding)
 
 
 def _error_count(info: Mapping[str, str], error: str) -> int:

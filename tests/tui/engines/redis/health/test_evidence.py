@@ -11,7 +11,9 @@ import pytest
 
 from tests.tui.engines.redis.recorded import Recorded, read_case
 from tests.tui.engines.redis.scenarios import outages
+from tui.cli.text.status_report import prediction
 from tui.engines.poll import Poll
+from tui.engines.redis.pause_probe import KEY_PREFIX
 
 SHARDS = {7801: 7804, 7802: 7805, 7803: 7806}
 """The replica of each master in the recording `filled`."""
@@ -26,6 +28,16 @@ def view(port: int, old: str, new: str) -> Change:
     def change(cluster: Recorded) -> None:
         node = cluster.answers[f"127.0.0.1:{port}"]
         node.nodes = [line.replace(old, new) for line in node.nodes]
+
+    return change
+
+
+def deny(*ports: int, subject: str = "run the 'set' command") -> Change:
+    def change(cluster: Recorded) -> None:
+        for port in ports:
+            cluster.answers[
+                f"127.0.0.1:{port}"
+            ].dry_run = f"This user has no permissions to {subject}"
 
     return change
 
@@ -63,6 +75,7 @@ WEAKNESSES: dict[str, tuple[Change, set[int]]] = {
     "never synced": (info(7804, **NEVER_SYNCED), {7801}),
     "too few votes": (view(7804, "@17802 master", "@17802 master,fail?"), {7801}),
     "full replica": (info(7804, maxmemory="1"), {7801}),
+    "read-only user on a replica": (deny(7804), {7801}),
     "paused replica": (info(7804, paused_actions="write"), {7801}),
     "minimum on a replica": (info(7804, min_slaves_good_slaves="0"), {7801}),
     "minimum on a master": (info(7801, min_slaves_good_slaves="1"), {7804}),
@@ -178,3 +191,37 @@ async def test_listed_node_outside_the_cluster_is_unverified(
     result = await cluster.look()
     assert [reason.subcode for reason in result.reasons] == ["not-in-cluster"]
     assert len(result.skipped_checks) == 1
+
+
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        (deny(7801), [("acl-differs", ("r7801",))]),
+        (deny(*range(7801, 7807)), []),
+        (deny(7801, subject=f"access the '{KEY_PREFIX}' key"), []),
+    ],
+)
+async def test_only_differing_write_permissions_are_an_alarm(monkeypatch, change, expected) -> None:
+    poll = await poll_after(monkeypatch, change)
+    assert [(f.subcode, f.nodes) for f in poll.findings] == expected
+    assert not poll.skipped_checks
+
+
+@pytest.mark.parametrize("endpoint", ["?", "", "127.0.0.1"])
+async def test_master_without_an_endpoint_is_an_alarm(monkeypatch, endpoint: str) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    id_ = next(n[:40] for n in cluster.answers["127.0.0.1:7801"].nodes if "myself" in n)
+    cluster.shards = [["nodes", [["id", id_, "endpoint", endpoint, "replication-offset", 0]]]]
+    assert [r.subcode for r in (await cluster.look()).reasons] == ["no-endpoint"] * (
+        endpoint == "?"
+    )
+
+
+@pytest.mark.wording
+async def test_prediction_names_the_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = Recorded(monkeypatch, "filled")
+    WEAKNESSES["nofailover"][0](cluster)
+    await cluster.look()
+    cause, effect = prediction(cluster.view, cluster.at, ["r7801"]).failures[0].notes
+    assert "cluster-replica-no-failover" in cause
+    assert "cluster-require-full-coverage" in effect
