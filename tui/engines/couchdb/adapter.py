@@ -25,7 +25,7 @@ from cluster.values.observed import SkippedCheck, SystemTraits
 from cluster.values.snapshot import EngineInfo
 from tui.engines.addresses import ConnectOptions, parse_connect_options
 from tui.engines.base import PollingAdapter
-from tui.engines.checks import check_unknown_addresses, check_versions
+from tui.engines.checks import SETTLE_US, check_versions, unknown_addresses
 from tui.engines.couchdb.advice import choose_step, with_one_step
 from tui.engines.couchdb.client import (
     ALLOWED,
@@ -39,15 +39,16 @@ from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
 from tui.engines.couchdb.evidence import find_unverified, gather_evidence
 from tui.engines.couchdb.health import RISKS, check_cluster
-from tui.engines.couchdb.phrases import first_databases
+from tui.engines.couchdb.phrases import first_databases, ordered
 from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import display_order
 from tui.engines.errors import PollError
-from tui.engines.findings import CandidateFinding
+from tui.engines.findings import CandidateFinding, unknown_address_finding
 from tui.engines.http import HttpClient
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
+from tui.view.format import joined
 
 PORT: Final = 5984
 TLS_PORT: Final = 6984
@@ -149,13 +150,28 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         if self._state is None:
             return
         yield from check_cluster(self._state, self._differing, self._catch_ups, self.copies.faults)
-        yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
+        yield from self._check_addresses(self._state)
         yield from check_versions({name: f"CouchDB {r.version}" for name, r in replies.items()})
         if not self.copies.passes and (total := self.copies.total):
             impact = f"Copies were compared for {self.copies.scheduled_range_count:,} of {total:,} shard ranges"
             yield CandidateFinding(
                 Finding(OUT_OF_REACH, impact, alarm=False, subcode="copies-sampled")
             )
+
+    def _check_addresses(self, state: ClusterState) -> Iterator[CandidateFinding]:
+        """Report listed addresses that don't respond, unless the members that are down explain them.
+        Any member that hasn't responded can have such an address, because CouchDB reports none.
+        """
+        addresses = unknown_addresses(self.poller.endpoints)
+        unplaced = state.members - {e.id for e in self.poller.endpoints if e.listed or e.reply}
+        if len(addresses) > len(unplaced.intersection(state.down)):
+            finding = unknown_address_finding(self.terms.server, addresses)
+            if unplaced:
+                cause = f"{joined(ordered(unplaced))} might listen there"
+                finding = replace(
+                    finding, cause=cause, next_step="check the process and the address"
+                )
+            yield CandidateFinding(finding, SETTLE_US)
 
     def evidence(
         self, replies: Mapping[NodeId, NodeReply], errors: Mapping[NodeId, PollError]

@@ -28,6 +28,7 @@ from tui.engines.couchdb.replies import (
     Checkpoints,
     FileInfo,
     LoginSettings,
+    MemberDocuments,
     Membership,
     NodeName,
     NodeReply,
@@ -50,6 +51,7 @@ _SPLIT_JOBS: Final = (
     "&startkey=%22_local%2Freshard-job-%22&endkey=%22_local%2Freshard-job.%22"
 )
 """The node's own shard splits. `/_reshard/jobs` would wait for every other node."""
+_MEMBER_DOCUMENTS: Final = f"{LOCAL}/_nodes/_all_docs?include_docs=true"
 ALLOWED: Final = (
     "GET /",
     "GET /_up",
@@ -59,7 +61,8 @@ ALLOWED: Final = (
     f"GET {LOCAL}/_dbs",
     rf"GET {LOCAL}/_dbs/_changes\?include_docs=true&conflicts=true&limit=\d+&since=\d+",
     f"GET {re.escape(_SPLIT_JOBS)}",
-    f"GET {LOCAL}/_config/(admins|chttpd_auth|couch_httpd_auth)",
+    f"GET {LOCAL}/_config/(admins|chttpd_auth|couch_httpd_auth|cluster)",
+    f"GET {re.escape(_MEMBER_DOCUMENTS)}",
     f"GET {_SHARD}",
     rf"GET {_SHARD}/_changes\?descending=true&limit=1",
     rf"GET {_SHARD}/_local_docs\?include_docs=true&limit=64"
@@ -132,6 +135,7 @@ class CouchNode:
         self._splits: tuple[SplitJob, ...] = ()
         self._logins: LoginSettings | None = None
         self._logins_at = 0
+        self._bad_placement = ""
         self._skipped: dict[str, SkippedCheck] = {}
 
     async def fetch(self) -> NodeReply:
@@ -140,7 +144,7 @@ class CouchNode:
         # The maps can take long to read, so the state that changes quickly is read after them.
         await self._update_shard_maps()
         if clock.now() - self._logins_at >= SETTINGS_INTERVAL_US:
-            await self._try("the session settings", name, self._update_logins())
+            await self._try("the settings", name, self._update_settings())
             self._logins_at = clock.now()
         if clock.now() - self._stats_at >= STATS_INTERVAL_US:
             await self._try("the shard splits", name, self._update_splits())
@@ -151,6 +155,7 @@ class CouchNode:
             name, self._address, version, membership, status, self._maps,
             self._stats, self._stats_at, self._started_at,
             self._traffic, self._splits, self._logins, tuple(self._skipped.values()),
+            self._bad_placement,
         )  # fmt: skip
 
     async def close(self) -> None:
@@ -189,10 +194,10 @@ class CouchNode:
                 raise
             self._skipped[subject] = SkippedCheck(subject, error.detail, (name,))
 
-    async def _update_logins(self) -> None:
-        admins, current, legacy = [
+    async def _update_settings(self) -> None:
+        admins, current, legacy, cluster = [
             await self._get_json(f"{LOCAL}/_config/{section}", dict[str, str])
-            for section in ("admins", "chttpd_auth", "couch_httpd_auth")
+            for section in ("admins", "chttpd_auth", "couch_httpd_auth", "cluster")
         ]
         settings = legacy | current
         self._logins = LoginSettings(
@@ -200,6 +205,10 @@ class CouchNode:
             hash(frozenset(admins.items())),
             hash(settings.get("secret", self._address)),  # A node without one generates its own.
         )
+        self._bad_placement = ""
+        if placement := cluster.get("placement"):
+            members = await self._get_json(_MEMBER_DOCUMENTS, MemberDocuments)
+            self._bad_placement = members.find_unusable_rule(placement)
 
     async def _update_splits(self) -> None:
         self._splits = tuple(row.doc for row in (await self._get_json(_SPLIT_JOBS, SplitJobs)).rows)

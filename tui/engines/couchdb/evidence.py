@@ -28,12 +28,14 @@ def gather_evidence(
     usable = ordered(
         state.members & state.connected - state.hung - {*state.in_maintenance, *failing}
     )
+    logins = {r.logins.users_database if r.logins else "_users" for r in state.replies.values()}
     requirements: list[Requirement] = []
     for placement, databases in state.maps.databases_by_placement.items():
         layout = to_ring_layout(placement)
-        for kind, is_system in (("data", False), ("system-data", True)):
-            if names := [name for name in databases if name.startswith("_") == is_system]:
-                subject = describe_databases(names)
+        system = [n for n in databases if n.startswith("_") or n in logins]
+        for kind, names in (("data", {*databases} - {*system}), ("system-data", system)):
+            if names:
+                subject = describe_databases(names, logins)
                 requirements.append(Requirement(kind, subject, usable, 1, layout))
                 if layout.quorum > 1:  # Without a quorum, writes return 202 and reads can be stale.
                     subject = f"the quorum of {subject}"

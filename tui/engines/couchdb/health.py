@@ -81,6 +81,7 @@ def check_cluster(
         yield _maintenance_finding(state, catch_ups)
     yield from _check_load_balancing(state)
     yield from _check_member_lists(state)
+    yield from _check_placement(state)
     yield from _check_failed_splits(state)
     yield from _check_idle_members(state)
     yield from _check_setup(state)
@@ -179,6 +180,18 @@ def _check_failed_splits(state: ClusterState) -> Iterator[CandidateFinding]:
                 short_step=f"check the log of {name}", subcode="split-failed", rings=rings,
             )  # fmt: skip
             yield CandidateFinding(finding)
+
+
+def _check_placement(state: ClusterState) -> Iterator[CandidateFinding]:
+    if nodes := tuple(name for name, reply in state.replies.items() if reply.bad_placement):
+        finding = Finding(
+            "writes-refused", f"Creating a database fails on {joined(nodes)}",
+            f"no member matches {state.replies[nodes[0]].bad_placement[:60]!r} in cluster/placement", nodes,
+            next_step="correct the setting (ZONE:COPIES), or set the members' zones in _nodes",
+            short=f"Creating a database fails on {name_or_count(nodes)}",
+            short_step="correct cluster/placement", subcode="placement-invalid",
+        )  # fmt: skip
+        yield CandidateFinding(finding)
 
 
 def _check_setup(state: ClusterState) -> Iterator[CandidateFinding]:

@@ -27,7 +27,10 @@ def first_databases(names: Iterable[str]) -> tuple[str, ...]:
     return tuple(sorted({*names}, key=display_order)[:RINGS_MAX])
 
 
-def describe_databases(names: Collection[str]) -> str:
-    """Return a phrase such as "database shop and 2 other databases"."""
+def describe_databases(names: Collection[str], logins: Collection[str] = ("_users",)) -> str:
+    """Return a phrase such as "database shop and 2 other databases". Among system databases, it
+    names one of `logins`, which store the users.
+    """
     more = f" and {counted(len(names) - 1, 'other database')}" if len(names) > 1 else ""
-    return f"database {min(names, key=display_order)}{more}"
+    first = min(names, key=lambda name: (name.startswith("_"), name not in logins, name))
+    return f"database {first}{' (logins)' * (first in logins)}{more}"

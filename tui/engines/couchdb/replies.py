@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from msgspec import Raw, Struct
@@ -33,6 +34,25 @@ class Membership(Struct, frozen=True):
     """The members, according to the node's `_nodes` database."""
     all_nodes: frozenset[NodeId]
     """The connected Erlang nodes. They include the node itself and any visible remote shell."""
+
+
+class MemberRow(Struct, frozen=True):
+    doc: dict[str, object]
+
+
+class MemberDocuments(Struct, frozen=True):
+    rows: list[MemberRow]
+
+    def find_unusable_rule(self, placement: str) -> str:
+        """Return the first ZONE:COPIES rule of `cluster/placement` that is malformed or has no
+        member in its zone, or an empty string. Decommissioned members get no new shards.
+        """
+        zones = [row.doc.get("zone") for row in self.rows if row.doc.get("decom") is not True]
+        for rule in filter(None, placement.split(",")):
+            match = re.fullmatch(r"([^:]+):[+-]?\d+", rule)
+            if match is None or match[1] not in zones:
+                return rule
+        return ""
 
 
 class UpStatus(Struct, frozen=True):
@@ -184,3 +204,5 @@ class NodeReply(Struct, frozen=True):
     logins: LoginSettings | None = None
     skipped: tuple[SkippedCheck, ...] = ()
     """The optional requests that failed."""
+    bad_placement: str = ""
+    """A rule of `cluster/placement` that keeps the node from creating databases."""

@@ -7,9 +7,11 @@ from __future__ import annotations
 import pytest
 
 from cluster.values.evidence import Requirement
-from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, RECORDED, FakeCluster, shard_map
+from cluster.values.members import NodeId
+from tests.tui.engines.couchdb.fake import C1, C2, C3, C4, C5, RECORDED, FakeCluster, shard_map
 from tests.tui.engines.couchdb.inspector import Inspector, alarms, inspecting, next_step, stages
 from tests.tui.engines.scenario import Observation
+from tui.cli.text.status_report import prediction
 from tui.engines.couchdb.recovery import CATCH_UP
 from tui.engines.couchdb.shard_maps import Placement, comparable_ranges
 
@@ -156,3 +158,35 @@ async def test_omitted_setup_steps_are_notices(cluster: FakeCluster, section: st
         seen = await inspector.settled()
     assert seen.diagnoses == ["setup-incomplete/sessions-differ"]
     assert (section in seen.finding.cause, "confidential" in repr(seen.poll)) == (True, False)
+
+
+@pytest.mark.parametrize("placement", ["a:2", "a:2,nowhere:1", "a", "old:1"])
+async def test_placement_needs_a_member_in_each_zone(
+    cluster: FakeCluster, inspector: Inspector, placement: str
+) -> None:
+    documents = [{}, {"zone": "a"}, {"zone": "old", "decom": True}]
+    cluster.nodes[C2].config["cluster"] = {"placement": placement}
+    cluster.nodes[C2].responses["_nodes/"] = 200, {"rows": [{"doc": each} for each in documents]}
+    assert alarms(await inspector.settled()) == ["placement-invalid"] * (placement != "a:2")
+
+
+async def test_prediction_takes_short_names_and_shows_the_logins(
+    cluster: FakeCluster, inspector: Inspector
+) -> None:
+    for name in ("_replicator", "_users"):
+        cluster.put(shard_map(name, {WHOLE: [C1]}))
+    seen = await inspector.settled()
+    result = prediction(seen.view, seen.poll.at, ["c1", "127.0.0.11"])
+    assert (result.nodes, ["_users" in f.subject for f in result.failures]) == ([C1], [True])
+    with pytest.raises(ValueError, match="c1@127"):
+        prediction(seen.view, seen.poll.at, ["c"])
+
+
+async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: FakeCluster) -> None:
+    for node in cluster.nodes.values():
+        node.members.add(NodeId("c5@127.0.0.11"))
+    async with inspecting(cluster.address(C1, C2, C3, C4, C5)) as inspector:
+        seen = await inspector.settled()
+    assert alarms(seen) == ["idle-member-down"]
+    with pytest.raises(ValueError, match="c5@127"):  # The host is ambiguous.
+        prediction(seen.view, seen.poll.at, ["127.0.0.11"])

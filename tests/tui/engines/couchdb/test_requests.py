@@ -31,6 +31,8 @@ from tui.engines.registry import EngineError, with_secret_file, without_secrets
 async def test_only_allowed_get_requests_reach_the_nodes(
     cluster: FakeCluster, inspector: Inspector
 ) -> None:
+    cluster.nodes[C1].config["cluster"] = {"placement": "a:1"}
+    cluster.nodes[C1].responses["_nodes/"] = 200, {"rows": [{"doc": {"zone": "a"}}]}
     cluster.put(shard_map("a/b+c$(d)?x=../_config", {"00000000-ffffffff": [C1, C2, C3]}))
     await inspector.until(lambda _: any("shard-sync" in r for r in cluster.nodes[C1].requests))
     sent = {request for node in cluster.nodes.values() for request in node.requests}
