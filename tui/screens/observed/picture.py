@@ -101,10 +101,15 @@ def is_picture_informative(scene: Scene) -> bool:
     """Return whether the cluster picture shows more than a list of the nodes would.
 
     A named ring doesn't if it has one colour, no sides, and no visible ranges with different owners.
+    Nodes without a ring or traffic don't if they have lost their quorum, because no lines connect them.
     """
     ring = shown_ring(scene.view, scene.now, scene.ring)
-    if ring is None or ring_state(scene).membership.network_groups:
+    if ring is None and not any(each.subcode == "no-majority" for each in scene.view.troubles):
         return True
+    if ring_state(scene).membership.network_groups:
+        return True
+    if ring is None:
+        return ring_state(scene).has_ring or bool(scene.view.observed.links)
     layout = ring.layout
     ranges = range(len(_range_circle_fractions(layout)))
     if len({frozenset(owners_of(layout, index)) for index in ranges}) > 1:

@@ -7,6 +7,7 @@ import re
 import pytest
 
 from tests.tui.engines.etcd import scenarios
+from tui.screens.observed.picture import is_picture_informative
 from tui.screens.registry import paint_screen
 
 
@@ -24,3 +25,9 @@ async def test_failure_before_the_first_poll_has_no_detection_times(screen):
 
 async def test_keys_tab_does_not_offer_traces():
     assert "trace" not in await screen_text("key", "quiet")
+
+
+@pytest.mark.parametrize("case", ["dead", "lost"])
+async def test_picture_yields_its_space_without_a_quorum(case):
+    seen = await scenarios.recording.last(case)
+    assert is_picture_informative(seen.scene) == (case == "dead")

@@ -12,6 +12,7 @@ from tui.engines.findings import CandidateFinding
 from tui.view.format import joined, size
 
 NEARLY_FULL: Final = 0.95
+_COMPACT: Final = "compact (which discards history), defragment"
 
 
 def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -68,7 +69,7 @@ def _diagnose_no_space(
         (poll.answers[id_] for id_ in ids if id_ in poll.answers), key=_quota_usage, default=None
     )
     if fullest is None or not fullest.quota:
-        return "full", "a database is full", f"compact, defragment, {disarm_command}"
+        return "full", "a database is full", f"{_COMPACT}, {disarm_command}"
     name, usage = poll.names[fullest.id], size(fullest.status.db_size)
     if _quota_usage(fullest) < NEARLY_FULL:
         return (
@@ -87,10 +88,10 @@ def _advise_freeing_space(member: EtcdMember) -> tuple[str, str]:
     the advice.
     """
     if member.status.db_size_in_use < NEARLY_FULL * member.quota:
-        return "defragment", "compact, defragment"
+        return "defragment", _COMPACT
     if member.is_fully_compacted:
         return "raise-quota", "raise --quota-backend-bytes, or delete keys"
-    return "compact", "compact, defragment, or raise --quota-backend-bytes"
+    return "compact", f"{_COMPACT}, or raise --quota-backend-bytes"
 
 
 def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -101,9 +102,9 @@ def check_quota(poll: PollResult) -> Iterator[CandidateFinding]:
         usage = f"{name} stores {size(status.db_size)} of {size(fullest.quota)}"
         level = "nearly-full"
         impact = "Writes will soon be rejected"
-        if status.db_size >= fullest.quota:  # The next write raises the alarm.
+        if status.db_size >= fullest.quota:
             level = "at-quota"
-            impact = "All writes after the next one will be rejected"
+            impact = "The next write will raise NOSPACE and can fail"
         remedy, step = _advise_freeing_space(fullest)
         subcode = f"{level}-{remedy}"
         yield CandidateFinding(

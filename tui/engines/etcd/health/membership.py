@@ -91,6 +91,7 @@ def check_learners(poll: PollResult) -> Iterator[CandidateFinding]:
     for id_, member in poll.listed.items():
         if member.learner and not member.name:
             impact = f"{poll.names[id_]} was added but has not started"
+            step = poll.new_member_advice(id_) if poll.leader else ""
             yield CandidateFinding(
-                Finding("not-started", impact, "", alarm=False, subcode="learner")
+                Finding("not-started", impact, next_step=step, alarm=False, subcode="learner")
             )

@@ -150,13 +150,20 @@ class PollResult(NamedTuple):
         if not down:
             return "", ""
         start = f"start {joined(self.names_of(down))}"
-        if not any(self.listed[id_].name for id_ in down):
-            return start, ""
         it = "it" if len(down) == 1 else "each"
+        if not any(self.listed[id_].name for id_ in down):
+            return "; ".join(map(self.new_member_advice, sorted(down))), f"{start}, or remove {it}"
         return (
             f"{start} with the same data directory, or test the peer URL if {it} is running; if the "
             "data is lost, remove the member before you add it again"
         ), f"{start} with the same data"
+
+    def new_member_advice(self, id_: int) -> str:
+        """Return the advice for a member that was added but never started. It assumes a quorum."""
+        return (
+            f"start {self.names[id_]} with the peer URL {','.join(self.listed[id_].peers)} and "
+            f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {id_:x}`"
+        )
 
     def quorum_advice(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
         """Return advice on how to regain a quorum, and the names of the members to start or resume.
