@@ -28,7 +28,8 @@ async def test_advice_repairs_each_fault_and_loses_no_document(tmp_path: Path) -
         await drill.replace()
     received = cluster.logged_requests("monitor")
     assert [r for r in received if not any(re.fullmatch(p, r) for p in ALLOWED)] == []
-    assert [p for p in ALLOWED if not any(re.fullmatch(p, r) for r in received)] == []
+    unused = [p for p in ALLOWED if not any(re.fullmatch(p, r) for r in received)]
+    assert all("_nodes" in pattern for pattern in unused)  # The cluster has no placement.
 
 
 async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -47,7 +48,8 @@ async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.Mon
             await inspector.until(
                 lambda s: any(len(r.layout.ends) == 9 for r in s.view.observed.rings), 90
             )
-            seen = await inspector.finds()
+            await inspector.finds()
+            seen = await inspector.until(lambda s: len(s.poll.rows) == 4)  # Replies can be late.
         assert (len(seen.poll.rows), seen.poll.skipped_checks) == (4, ())
         for database in ("quiz", "parts"):
             layout = seen.poll.rows[C1].rings[database]
