@@ -1,8 +1,8 @@
 """The Events panel and the Events tab.
 
 The panel summarizes the log: it merges the reports of several nodes and keeps the most informative rows.
-The tab lists all merged rows, or the single reports that match a filter, and marks the rows about the
-selected node.
+The tab lists all merged rows, and marks those about the selected node. It lists the single reports
+while a filter is set or the user steps through the facts.
 """
 
 from __future__ import annotations
@@ -63,7 +63,8 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the rows of the log, newest last, scrolled back by `scene.scroll`."""
     known = [line for line in scene.view.events if line.at <= scene.now]
     by_user = user_injects_faults(scene)
-    if scene.filter:
+    is_unmerged = bool(scene.filter) or (scene.line is not None and scene.line.fact is not None)
+    if is_unmerged:
         lines = filtered_lines(scene, known)
         rows = [EventRow((line,), (line_sentence(line, by_user=by_user),)) for line in lines]
         note = hidden(len(lines), len(known))
@@ -84,7 +85,7 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     inner = paint_panel(
         frame,
         box,
-        "Single reports" if scene.filter else "Events",
+        "Single reports" if is_unmerged else "Events",
         subtitle=_time_range_subtitle(scene),
         status=[counted(len(known), "event") + missed if is_polled else received + missed],
         status_role="warn" if missed else "muted",
