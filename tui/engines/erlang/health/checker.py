@@ -163,7 +163,9 @@ def _find_hung_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Fin
         subject = "it is" if len(names) == 1 else "they are"
         detection_s = max(state.detection_s for state in answers.values())
         short = f"{subject} paused or hung"
-        cause = f"{short}; peers will detect this within {detection_s} s"
+        cause = short
+        if all(names.issubset(state.connected) for state in answers.values()):
+            cause += f"; peers will detect this within {detection_s} s"
         yield Finding(
             "member-away",
             impact,
@@ -207,7 +209,7 @@ def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
             yield Finding(
                 "member-away",
                 f"{name} is unreachable",
-                cause,
+                "it is paused or hung" if name in unreachable.hung else cause,
                 (name,),
                 short_cause=unreachable.short_causes.get(name, ""),
                 subcode="node-unreachable",

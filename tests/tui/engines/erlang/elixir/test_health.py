@@ -93,6 +93,15 @@ def test_problem_is_reported_only_after_it_persists(case):
     assert ([finding.subcode for finding in findings], unsettled) == (expected, False)
 
 
+@pytest.mark.parametrize("connected", [True, False])
+def test_global_duplicate_has_a_next_step_if_the_nodes_are_connected(connected):
+    checker = ApplicationHealthChecker()
+    states = cluster(name("1", GLOBAL), name("1", GLOBAL), connected=connected)
+    checker.check(states, set(), START)
+    (finding,), _ = checker.check(states, set(), START + CONVERGES_US)
+    assert bool(finding.next_step) is connected
+
+
 def test_partition_reports_duplicates_but_not_each_disagreement():
     a, b = (horde(node) | ring(node) | name("1") for node in (A, B))
     checker, states = ApplicationHealthChecker(), cluster(a, b, connected=False)

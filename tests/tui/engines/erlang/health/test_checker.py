@@ -236,3 +236,14 @@ def test_separate_mnesia_schemas_are_a_notice_only_within_one_application(other,
     assert [(f.subcode, f.alarm) for f in findings] == [
         ("mnesia-never-joined", False)
     ] * is_reported
+
+
+@pytest.mark.wording
+@pytest.mark.parametrize("connected", [(A,), ()])
+def test_cause_of_a_hung_node_that_a_peer_has_lost(connected):
+    answers = nodes(A, B, C, disconnected=(D,)) | {n: nodes(A, B, C)[n] for n in connected}
+    absent = {} if connected else {D: f"{D} is not responding"}
+    checker, unreachable = ErlangHealthChecker(), UnreachableNodes(hung=ONLY_D, absent=absent)
+    checker.check(answers, unreachable, frozenset(), 1)
+    found, _ = checker.check(answers, unreachable, frozenset(), 1 + LASTS_US)
+    assert [each.cause for each in found if each.code == "member-away"] == ["it is paused or hung"]

@@ -14,9 +14,12 @@ from tui.engines.erlang.elixir.names import GLOBAL
 from tui.engines.erlang.elixir.state import States, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.readers.processes import CALL_S, plain_name
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 
 HUNG_FINDINGS_MAX: Final = 3
+_RESYNC_GLOBAL: Final = (
+    "if a node was paused, restart it, because OTP can fail to merge its names when it reconnects"
+)
 Duplicates = Mapping[tuple[str, str], tuple[NodeId, ...]]
 """The nodes that run each duplicated name, by registry and name."""
 
@@ -40,9 +43,14 @@ def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[tupl
         names = {name: nodes for (scope, name), nodes in duplicates.items() if scope == registry}
         first = min(names)
         impact = f"{first} of {registry} runs on {joined(names[first])}"
+        short = f"{registry} has {counted(len(names), 'duplicate name')}"
+        hosts = sorted({node for nodes in names.values() for node in nodes})
+        is_split = not any(connected_pairs(states, names[first]))
+        if cut_off := _outside_largest_side(states, hosts):
+            short = f"{counted(len(names), 'duplicate name')}; {with_verb(cut_off, 'is', 'are')} cut off"
         if len(names) > 1:
             impact = f"{len(names):,} unique names of {registry} run more than once"
-        is_split = not any(connected_pairs(states, names[first]))
+            impact += f", also on {joined(cut_off)}" if cut_off else ""
         cause = "the nodes are not connected" if is_split else "the registry is out of sync"
         yield (
             registry,
@@ -50,13 +58,22 @@ def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[tupl
                 "owners-disagree",
                 impact,
                 cause if len(names) == 1 else f"{first} runs on {joined(names[first])}; {cause}",
-                tuple(sorted({node for nodes in names.values() for node in nodes})),
-                short=f"{registry} has {counted(len(names), 'duplicate name')}",
+                tuple(hosts),
+                next_step=_RESYNC_GLOBAL
+                if registry == GLOBAL and not (is_split or cut_off)
+                else "",
+                short=short,
                 short_cause=cause,
                 subcode="name-runs-twice",
                 link="rooms",
             ),
         )
+
+
+def _outside_largest_side(states: States, nodes: list[NodeId]) -> list[NodeId]:
+    """Return those of `nodes` that the best connected of them has no connection to."""
+    hub = max(nodes, key=lambda node: len(states[node].connected))
+    return [node for node in nodes if node != hub and node not in states[hub].connected]
 
 
 def find_hung_processes(states: States) -> Iterator[tuple[str, Finding]]:
