@@ -7,19 +7,34 @@ early. It runs as a script under `python -I -S`, so it imports only fast standar
 
 Each input line is a command: `+PID` registers a process, `-PID` unregisters it, and `dPATH`
 registers a directory. `eNAME=VALUE` registers all processes that have this environment variable,
-which finds the children of a node even if they have their own session.
+which finds the children of a node even if they have their own session. `mNUMBER` registers all
+processes with this mark (see `mark_process`), which also finds those with a cleared environment.
 
 Where possible, a process is tracked by a pidfd, so that an unrelated process with a reused PID is
 never killed.
 """
 
 import os
+import resource
 import signal
 import sys
 import time
 
 GONE_WITHIN_S = 5.0
 REGISTERED_MAX = 1_024
+RLIMIT_LOCKS = 10
+
+
+def mark_process(mark: int) -> None:
+    """Mark this process and its future descendants with a large random number, on Linux.
+
+    The mark is stored as the limit on file locks, which children inherit and Linux doesn't enforce.
+    """
+    try:
+        if sys.platform == "linux":
+            resource.setrlimit(RLIMIT_LOCKS, (mark, resource.RLIM_INFINITY))
+    except (OSError, ValueError):
+        pass  # The hard limit is lower, so only a variable can identify the processes.
 
 
 class Cleanup:
@@ -30,6 +45,7 @@ class Cleanup:
         """The pidfd of each registered PID, or -1 if pidfds are unavailable."""
         self.directories: list[str] = []
         self.variables: set[bytes] = set()
+        self.marks: set[bytes] = set()
 
     def handle_line(self, line: str) -> None:
         """Handle one line of input from the parent process. A line registers a directory, or
@@ -39,6 +55,8 @@ class Cleanup:
             self.directories.append(line[1:])
         elif line.startswith("e") and "=" in line and len(self.variables) < REGISTERED_MAX:
             self.variables.add(os.fsencode(line[1:]))
+        elif line.startswith("m") and line[1:].isdigit() and len(self.marks) < REGISTERED_MAX:
+            self.marks.add(line[1:].encode())
         elif line[1:].isdigit():
             pid = int(line[1:])
             if line[0] == "+" and len(self.held) < REGISTERED_MAX:
@@ -54,7 +72,8 @@ class Cleanup:
         """
         for pid, fd in self.held.items():
             _kill(pid, fd)
-        for pid in _processes_with(self.variables):
+        marked = _processes_with(self.marks, "limits", b" ")
+        for pid in {*marked, *_processes_with(self.variables, "environ", b"\0")}:
             self.held[pid] = _open_pidfd(pid)
             _kill(pid, self.held[pid])
         deadline = time.monotonic() + GONE_WITHIN_S
@@ -68,13 +87,13 @@ class Cleanup:
                 shutil.rmtree(directory, ignore_errors=True)
 
 
-def _processes_with(variables: set[bytes]) -> list[int]:
-    """Return the processes that have one of the variables. Without `/proc`, there are none."""
+def _processes_with(entries: set[bytes], file_name: str, separator: bytes) -> list[int]:
+    """Return the processes whose file in `/proc`, if there is one, has one of the entries."""
     found: list[int] = []
-    for entry in os.listdir("/proc") if variables and os.path.isdir("/proc") else ():
+    for entry in os.listdir("/proc") if entries and os.path.isdir("/proc") else ():
         try:
-            with open(f"/proc/{int(entry)}/environ", "rb") as file:
-                if variables.intersection(file.read().split(b"\0")):
+            with open(f"/proc/{int(entry)}/{file_name}", "rb") as file:
+                if entries.intersection(file.read().split(separator)):
                     found.append(int(entry))
         except (OSError, ValueError):
             continue

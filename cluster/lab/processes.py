@@ -86,6 +86,10 @@ class CleanupProcess:
         """Register every process whose environment contains `NAME=VALUE`. This needs `/proc`."""
         self._send_line(b"e" + os.fsencode(assignment))
 
+    def register_mark(self, mark: int) -> None:
+        """Register every process that has a mark from `cleanup.mark_process`. This needs `/proc`."""
+        self._send_line(b"m%d" % mark)
+
     def register(self, pid: int) -> None:
         self._send_line(b"+%d" % pid)
 

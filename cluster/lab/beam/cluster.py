@@ -16,12 +16,14 @@ import socket
 from asyncio.subprocess import DEVNULL, PIPE, STDOUT, Process
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import IO, Final
 
 from cluster.lab.beam.logs import limit_until_exit, read_tail
 from cluster.lab.beam.network import BeamNetwork
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
+from cluster.lab.cleanup import mark_process
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
 from cluster.lab.links import LabLinks
@@ -88,13 +90,18 @@ class BeamLab(Lab):
         self.observer_port = 0
         """The port of the port mapper through which every node is reachable despite any cut."""
         self._helpers: list[Process] = []
+        self._mark = 2**61 + secrets.randbits(61)
 
     def check_requirements(self) -> None:
-        """Raise `LabError` if the project or Elixir is missing."""
+        """Raise `LabError` if the project or Elixir is missing, or if `PORT` is invalid."""
         project = self.beam.project
         if not (project / "mix.exs").is_file():
             message = f"{project} has no mix.exs. Specify the directory of a Mix project."
             raise LabError(message, kind="no-project")
+        port, highest = os.getenv("PORT"), 65_536 - self.beam.nodes
+        if port and not (port.isdecimal() and len(port) <= 5 and 0 < int(port) <= highest):
+            message = f"Invalid PORT {port!r}. Use 1 to {highest}, or unset it to get free ports."
+            raise LabError(message, kind="bad-port")
         if not is_elixir_installed():
             raise LabError(
                 "Elixir is not installed: elixir, mix and erl must be on the PATH. See "
@@ -108,18 +115,22 @@ class BeamLab(Lab):
         self._cleanup = CleanupProcess()
         self._cleanup.register_directory(self.root)
         self._cleanup.register_variable(f"{RUN_VARIABLE}={self.root}")
+        self._cleanup.register_mark(self._mark)
         self.root.mkdir(mode=0o700)
         self.cookie_file.touch(0o600)
         self.cookie_file.write_text(secrets.token_hex(16))
         hosts = f'{{host, {{127,0,0,1}}, ["{self.beam.host}"]}}.\n{{lookup, [file, native]}}.\n'
         (self.root / "inetrc").write_text(hosts)
         self.observer_port = await self.network.port_mapper(None)
-        process = await self._spawn(["mix", "compile"], {}, DEVNULL, PIPE)
-        self._helpers.append(process)
-        assert process.stdout is not None
-        while output := await process.stdout.read(4_096):
-            on_output(output)
-        await process.wait()
+        # Waiting for Mix on a pipe would also wait for every program that inherits the pipe.
+        log = self.root / "compile.log"
+        with log.open("ab") as output, log.open("rb") as printed:
+            process = await self._spawn(["mix", "compile"], {}, DEVNULL, output)
+            self._helpers.append(process)
+            while process.returncode is None:
+                on_output(printed.read())
+                await asyncio.sleep(0.05)
+            on_output(printed.read())
         self._cleanup.unregister(process.pid)
         if process.returncode:
             raise StartError("The project did not compile.", kind="not-compiled")
@@ -221,7 +232,7 @@ class BeamLab(Lab):
 
     def _choose_port(self, number: int) -> int:
         """Return a free port, or count up from the user's own `PORT`."""
-        if (first := os.getenv("PORT", "")).isdecimal():
+        if first := os.getenv("PORT"):
             return int(first) + number - 1
         for port in secrets.SystemRandom().sample(PORTS, 100):
             with suppress(OSError), socket.create_server((LOOPBACK, port)):
@@ -277,6 +288,7 @@ class BeamLab(Lab):
             stdout=stdout,
             stderr=stderr,
             start_new_session=True,  # Only the launcher handles Ctrl-C.
+            preexec_fn=partial(mark_process, self._mark),
         )
         self._cleanup.register(process.pid)
         return process

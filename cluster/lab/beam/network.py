@@ -12,6 +12,7 @@ The protocol is described at https://www.erlang.org/doc/apps/erts/erl_dist_proto
 from __future__ import annotations
 
 import asyncio
+import math
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
@@ -58,6 +59,11 @@ class BeamNetwork(LabLinks):
     def has_cuts(self) -> bool:
         return bool(self._cuts.acts)
 
+    @property
+    def silence_s(self) -> float:
+        """The longest time for which the current faults hold back a message, in seconds."""
+        return math.inf if self.has_cuts else max(self._delays_ms.values(), default=0) / 1_000
+
     async def port_mapper(self, node: NodeId | None) -> int:
         """Return the port of a node's port mapper. With None, return the one for observers."""
         return await self._listen(node, partial(self._serve_port_mapper, node))
@@ -78,14 +84,14 @@ class BeamNetwork(LabLinks):
     async def _heal_faults_of_other_clients(self) -> bool:
         return False
 
-    def _is_open(self, sender: NodeId, receiver: NodeId) -> bool:
+    def is_open(self, sender: NodeId, receiver: NodeId) -> bool:
         one_way = self._cuts.one_way_targets_of(sender)
         return receiver not in one_way | self._cuts.nodes_cut_off_from(sender, (receiver,))
 
     async def _wait_for_link(self, sender: NodeId, receiver: NodeId) -> None:
-        if not self._is_open(sender, receiver):
+        if not self.is_open(sender, receiver):
             async with self._faults_changed:
-                await self._faults_changed.wait_for(partial(self._is_open, sender, receiver))
+                await self._faults_changed.wait_for(partial(self.is_open, sender, receiver))
 
     async def _listen(self, key: object, handle: _Handler) -> int:
         async def serve(reader: StreamReader, writer: StreamWriter) -> None:
@@ -136,7 +142,7 @@ class BeamNetwork(LabLinks):
         if entry is None or node is None:
             return FOUND + entry.port.to_bytes(2) + entry.details if entry else NOT_FOUND
         link = ((node, entry.node), (entry.node, node))
-        if not all(starmap(self._is_open, link)):
+        if not all(starmap(self.is_open, link)):
             await _first_of(asyncio.gather(*starmap(self._wait_for_link, link)), reader.read(1))
             return NOT_FOUND
         port = await self._listen((node, name), partial(self._serve_proxy, node, name))

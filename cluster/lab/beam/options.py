@@ -40,6 +40,11 @@ class BeamOptions(Struct, frozen=True):
         """The host in all node names. It resolves to the loopback address on the nodes."""
         return next((name.partition("@")[2] for name in self.names if "@" in name), LOOPBACK)
 
+    @property
+    def detection_s(self) -> float:
+        """The longest time that a node needs to detect a silent peer, in seconds."""
+        return (self.tick_s or OTP_TICK_S) * 1.25
+
     def node_name(self, number: int) -> NodeId:
         """Return the full name of a node, given its number from 1."""
         name = self.names[number - 1] if number <= len(self.names) else f"n{number}"

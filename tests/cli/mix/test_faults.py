@@ -18,6 +18,8 @@ from tests.tui.story import START
 from tui.cli.commands.sim_recording import parse_fault, planned_faults
 from tui.cli.errors import CommandError
 from tui.cli.mix.timeline import Timeline, TimelineEvent
+from tui.engines.erlang.elixir.health.processes import describe_duplicates
+from tui.engines.erlang.elixir.state import ApplicationState
 from tui.engines.erlang.launched import LaunchedAdapter, with_fault_advice
 from tui.engines.poll import Poll, PolledNode, PolledState
 from tui.keys import start_target
@@ -201,6 +203,27 @@ def test_failure_names_the_missing_process() -> None:
     run.timeline.expect_current_processes(run.now)
     run.poll()
     assert ":invoices" in run.timeline.describe_obstacle()
+
+
+@pytest.mark.parametrize(("host", "outages"), [(C, [(C, 3.0)]), (A, [])])
+def test_name_that_waits_for_its_own_node_is_noted(host: NodeId, outages: list[object]) -> None:
+    run = Run()
+    run.poll(processes=(NamedProcess(":global", ":cart", C),))
+    run.timeline.expect_current_processes(run.now)
+    run.poll(((A, B),))
+    run.poll(processes=(NamedProcess(":global", ":cart", host),))
+    assert run.timeline.checked_names == 1
+    assert [(each.last_node, each.seconds) for each in run.timeline.outages.values()] == outages
+
+
+@pytest.mark.parametrize("registry", [":global", "MyShop.Checkout.CartRegistry"])
+@pytest.mark.parametrize("count", [1, 2, 50])
+def test_verdict_about_duplicates_names_the_node_that_is_cut_off(registry: str, count: int) -> None:
+    states = {n: ApplicationState(frozenset(side) - {n}) for side in SPLIT for n in side}
+    duplicates = {(registry, f":cart{n}"): (NAMES[n % 2], C) for n in range(count)}
+    run = split_run(tuple(finding for _, finding in describe_duplicates(states, duplicates)))
+    for size in ((120, 36), (80, 24)):
+        assert C in run.screen("home", size).splitlines()[1]
 
 
 def test_selected_node_does_not_hide_duplicates() -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from cluster.lab.beam.options import BeamOptions
 from cluster.values.faults import Fault, supported_faults
+from cluster.values.members import NodeId
 from masterless import main
 from tests.cli.mix.projects import write_project
 from tui.cli.commands.sim_recording import parse_fault, planned_faults
@@ -18,12 +19,28 @@ from tui.cli.mix.plan import requested_steps, standard_series
 def test_standard_series_ends_every_fault_and_outlasts_the_tick_time() -> None:
     steps = standard_series(BeamOptions(Path(), nodes=2, tick_s=None))
     assert [step.order for step in steps if not step.settles] == [
-        "kill", "leave", "leave", "pause", "partition",
+        "kill", "leave", "leave", "partition", "pause",
     ]  # fmt: skip
     assert [step.order for step in steps[1::2] if step.settles] == [
-        "start", "start", "start", "resume", "heal",
+        "start", "start", "start", "heal", "resume",
     ]  # fmt: skip
     assert all(step.hold_s > 75 for step in steps if step.order in ("pause", "partition"))
+
+
+@pytest.mark.parametrize(("nodes", "minority"), [("ba", "b"), ("bca", "b"), ("caebd", "ca")])
+def test_standard_split_cuts_off_the_busiest_nodes(nodes: str, minority: str) -> None:
+    steps = standard_series(BeamOptions(Path(), nodes=len(nodes)))
+    split = next(step for step in steps if step.order == "partition")
+    assert split.resolve_arguments(list(map(NodeId, nodes))) == list(minority)
+
+
+@pytest.mark.parametrize("port", ["abc", "0", "-1", "65534"])
+def test_invalid_port_is_rejected(
+    port: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PATH", "")
+    monkeypatch.setenv("PORT", port)
+    assert main(["mix", str(write_project(tmp_path))]) == 2
 
 
 def test_node_can_be_given_by_number_by_name_or_in_full() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -105,13 +106,40 @@ def test_process_that_never_comes_back_fails_the_check(tmp_path: Path) -> None:
     assert missing in json.loads(ran.stdout)["missing_processes"]
 
 
+def test_split_that_is_never_healed_fails_the_check(tmp_path: Path) -> None:
+    project = write_project(tmp_path / "app")
+    options = "--nodes 2 --check --json --inject 0 partition n2 --timeout 1"
+    ran = run(project, options, ERL_AFLAGS="-kernel net_ticktime 60")
+    assert ran.returncode == 1
+    assert [event["kind"] for event in json.loads(ran.stdout)["timeline"]][:2] == [
+        "settled",
+        "fault",
+    ]
+
+
+@pytest.mark.parametrize("stop", [signal.SIGINT, signal.SIGKILL])
+def test_compile_that_runs_a_program_can_be_stopped(stop: int, tmp_path: Path) -> None:
+    project, recording = write_project(tmp_path / "app"), tmp_path / "run.rec"
+    script = f"touch {tmp_path}/started; exec sleep 60"
+    (project / "lib" / "slow.ex").write_text(f'System.cmd("sh", ["-c", "{script}"])')
+    with subprocess.Popen([*COMMAND, str(project), "--record", str(recording)]) as command:
+        try:
+            wait_until((tmp_path / "started").exists)
+            command.send_signal(stop)
+            command.wait(30)
+        finally:
+            command.kill()
+    assert not recording.exists()
+
+
 @pytest.mark.skipif(not Path("/proc/self/environ").exists(), reason="looks into /proc")
 def test_nothing_survives_kill_9(tmp_path: Path) -> None:
-    """Even a child process that ignores end-of-file on its input and has its own session must be
-    stopped.
+    """Even a child process that ignores end-of-file on its input, has its own session and has
+    cleared its environment must be stopped.
     """
-    arguments = f'["-c", "touch {tmp_path}/started; exec sleep 600"]'
-    start_child = f'Port.open({{:spawn_executable, "/bin/sh"}}, args: {arguments})'
+    script = f"touch {tmp_path}/started; exec sleep 600"
+    arguments = f'["-i", "TMPDIR={tmp_path}/temporary", "/bin/sh", "-c", "{script}"]'
+    start_child = f'Port.open({{:spawn_executable, "/usr/bin/env"}}, args: {arguments})'
     project, temporary = write_project(tmp_path / "app", start_child), tmp_path / "temporary"
     temporary.mkdir()
 

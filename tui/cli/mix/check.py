@@ -13,11 +13,19 @@ from cluster.lab.beam.cluster import StartError
 from cluster.lab.beam.options import OTP_TICK_S
 from cluster.lab.lab_facts import LabError
 from cluster.runtime import clock
+from cluster.values.members import MemberState, NodeId
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK
-from tui.cli.mix.plan import BUSIEST, Step
+from tui.cli.mix.plan import Step
 from tui.cli.mix.session import MixSession, print_mix_output
-from tui.cli.mix.timeline import MissingProcess, Timeline, TimelineEvent, describe_alarm
-from tui.cli.output import say, show
+from tui.cli.mix.timeline import (
+    NAMES_SHOWN,
+    MissingProcess,
+    ProcessOutage,
+    Timeline,
+    TimelineEvent,
+    describe_alarm,
+)
+from tui.cli.output import say, show, warn
 from tui.cli.text.json_text import to_json
 from tui.status.health.findings import assess_health
 from tui.status.state.observed import skipped_text
@@ -31,6 +39,7 @@ class Alarm(Struct, frozen=True):
     code: str
     subcode: str
     text: str
+    next_step: str = ""
 
 
 class CheckResult(Struct, frozen=True):
@@ -44,6 +53,9 @@ class CheckResult(Struct, frozen=True):
     unverified: list[str]
     net_ticktime: int
     timeline: list[TimelineEvent]
+    checked_names: int = 0
+    """The number of `:global` and Horde names that had to survive the faults."""
+    not_taken_over: list[ProcessOutage] = []
 
 
 class Check:
@@ -54,7 +66,7 @@ class Check:
         self._timeout_s = timeout_s or SETTLE_TIMEOUT_S
         self._as_json = as_json
         self._events: list[TimelineEvent] = []
-        self._busiest = BUSIEST
+        self._busiest_first: list[NodeId] = []
         self._timeline = Timeline(self._on_event, clock.now())
 
     async def watch(self) -> int:
@@ -101,7 +113,7 @@ class Check:
         self._on_settled(timeline.began)
         for step in steps:
             await asyncio.sleep(step.at_s - (clock.now() - timeline.began) / 1e6)
-            arguments = [self._busiest if each == BUSIEST else each for each in step.arguments]
+            arguments = step.resolve_arguments(self._busiest_first)
             command = " ".join((step.order, *arguments))
             timeline.expect_current_processes(clock.now())
             timeline.report("fault", f"Fault: {command}", clock.now())
@@ -113,17 +125,38 @@ class Check:
                 return f"`{command}` failed: {error}"
             await asyncio.sleep(step.hold_s)
             if step.settles:
+                await self._wait_for_detection()
                 if not await self._settles(self._timeout_s):
                     limit = f"{self._timeout_s:g} s of `{command}`"
-                    return f"The cluster did not settle within {limit}: {timeline.describe_obstacle()}."
+                    reason = timeline.describe_obstacle()
+                    if self._has_undetected_cut():
+                        reason = "a link is still cut"
+                    return f"The cluster did not settle within {limit}: {reason}."
                 self._on_settled(clock.now())
         return ""
+
+    async def _wait_for_detection(self) -> None:
+        """Wait until the nodes can have detected the network faults that are still in effect."""
+        lab = self._session.lab
+        if seconds := min(lab.network.silence_s, lab.beam.detection_s):
+            warn(f"A network fault is still in effect. Waiting {seconds:g} s for its detection…")
+            await asyncio.sleep(seconds)
+
+    def _has_undetected_cut(self) -> bool:
+        """Return whether a node still relies on a cut link, as it does with a longer tick time."""
+        return any(
+            opinion.state is MemberState.ALIVE and not self._session.lab.network.is_open(peer, name)
+            for name, row in self._session.last_poll.rows.items()
+            for peer, opinion in row.opinions.items()
+        )
 
     async def _settles(self, timeout_s: float) -> bool:
         """Wait for the cluster to settle. A quiet period that began before the timeout may finish."""
         self._timeline.quiet_since = clock.now()
         deadline = clock.now() + timeout_s * 1e6
         while not self._timeline.has_settled:
+            if self._has_undetected_cut():
+                self._timeline.quiet_since = clock.now()
             if self._timeline.quiet_since > deadline:
                 return False
             await asyncio.sleep(POLL_S)
@@ -131,10 +164,10 @@ class Check:
 
     def _on_settled(self, now: int) -> None:
         load = Counter(process.node for process in self._timeline.view.observed.processes)
-        self._busiest = max(reversed(self._session.lab.nodes.names()), key=load.__getitem__)
+        self._busiest_first = sorted(self._session.lab.nodes.names(), key=load.__getitem__)[::-1]
         processes = self._timeline.view.observed.process_total
         nodes = counted(len(self._session.lab.nodes.names()), "node")
-        text = f"Settled: {nodes}, {counted(processes, 'named process', 'named processes')}."
+        text = f"Settled: {nodes}, {counted(processes, ':global or Horde name')}."
         self._timeline.report("settled", text, now)
 
     def _result(self, error: str) -> CheckResult:
@@ -142,23 +175,38 @@ class Check:
         return CheckResult(
             not error,
             error,
-            [Alarm(a.code, a.subcode, describe_alarm(a)) for a in timeline.alarms],
+            [Alarm(a.code, a.subcode, describe_alarm(a), a.next_step) for a in timeline.alarms],
             timeline.missing,
             list(map(skipped_text, assess_health(timeline.view, clock.now()).unverified)),
             self._session.lab.beam.tick_s or OTP_TICK_S,
             self._events,
+            timeline.checked_names,
+            list(timeline.outages.values()),
         )
 
 
 def _result_lines(result: CheckResult) -> list[str]:
-    passed = "Passed: no alarm remains, and every named process is running."
+    checked = "No process was checked, because there were no :global or Horde names."
+    if result.checked_names:
+        checked = (
+            f"Checked {counted(result.checked_names, ':global or Horde name')}; none is missing."
+        )
+    omitted = len(result.not_taken_over) - NAMES_SHOWN
+    steps = dict.fromkeys(alarm.next_step for alarm in result.alarms if alarm.next_step)
     return [
         "",
-        passed if result.passed else f"Failed: {result.error}",
+        f"Passed: no alarm remains. {checked}" if result.passed else f"Failed: {result.error}",
         *(f"  Alarm: {alarm.text}" for alarm in result.alarms),
+        *(f"  Next step: {step}." for step in steps),
         *(
             f"  Never came back: {process.name} ({process.registry}), last on {process.last_node}"
             for process in result.missing_processes
         ),
+        *(
+            f"  No other node took over {outage.name} ({outage.registry}). It was missing for "
+            f"{outage.seconds:g} s, until {outage.last_node} was back."
+            for outage in result.not_taken_over[:NAMES_SHOWN]
+        ),
+        *[f"  --json lists {counted(omitted, 'more name')} without a takeover."] * (omitted > 0),
         *(f"  Unverified: {text}" for text in result.unverified),
     ]

@@ -31,7 +31,7 @@ def add(commands: Commands) -> None:
         help="Inject faults without the dashboard, and exit with 1 unless the cluster recovers")  # fmt: skip
     add("--inject", action="append", nargs="+", metavar=("SECOND", "FAULT"),
         help="Inject a fault at the given second of --check. Can be repeated. Examples: '5 kill n3', "
-        "'9 start n3', '5 partition n3', '20 heal' (default: a kill, a rolling restart, a pause and a split)")  # fmt: skip
+        "'9 start n3', '5 partition n3', '20 heal' (default: a kill, a rolling restart, a split and a pause)")  # fmt: skip
     add("--timeout", type=parse_seconds, metavar="SECONDS",
         help="Longest time that --check waits for the cluster to settle (default: 30)")  # fmt: skip
     add("--json", action="store_true", help="Print the result of --check as JSON")

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import re
 import sys
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from cluster.lab.beam.cluster import UNSUPPORTED, unsupported_fault_message
-from cluster.lab.beam.options import OTP_TICK_S, BeamOptions
+from cluster.lab.beam.options import BeamOptions
 from cluster.values.faults import FaultOrder
 from cluster.values.members import NodeId
 from tui.cli.commands.sim_recording import parse_fault, planned_faults
@@ -16,7 +17,9 @@ from tui.cli.errors import EXIT_USAGE, CommandError
 REACTION_S: Final = 5.0
 """Seconds that a fault of the standard series continues after the nodes have noticed it."""
 BUSIEST: Final = NodeId("*")
-"""Stands for the node that ran the most named processes when the cluster last settled."""
+"""Stands for the node that ran the most named processes when the cluster last settled. Each
+repetition in a step stands for the next busiest node.
+"""
 
 
 class Step(NamedTuple):
@@ -29,20 +32,27 @@ class Step(NamedTuple):
     settles: bool = False
     """Whether the cluster must settle after the step."""
 
+    def resolve_arguments(self, busiest_first: Sequence[NodeId]) -> list[NodeId]:
+        """Return the arguments with a node in the place of each `BUSIEST`."""
+        nodes = iter(busiest_first)
+        return [next(nodes) if each == BUSIEST else each for each in self.arguments]
+
 
 def standard_series(options: BeamOptions) -> list[Step]:
-    """Return a kill, a rolling restart, a pause and a split. The cluster must settle after each."""
+    """Return a kill, a rolling restart, a split and a pause. The cluster must settle after each.
+
+    The pause is last, because `global` itself sometimes doesn't recover from it.
+    """
     names = [options.node_name(number + 1) for number in range(options.nodes)]
     if len(names) < 2:
         raise CommandError("the standard series needs at least 2 nodes; use --inject", EXIT_USAGE)
-    # A node detects a silent peer within net_ticktime and a quarter.
-    silent_s = (options.tick_s or OTP_TICK_S) * 1.25 + REACTION_S
-    busiest, minority = (BUSIEST,), tuple(names[-max(1, (len(names) - 1) // 2) :])
+    silent_s = options.detection_s + REACTION_S
+    busiest, minority = (BUSIEST,), (BUSIEST,) * max(1, (len(names) - 1) // 2)
     steps = [Step("kill", busiest, hold_s=REACTION_S), Step("start", busiest, settles=True)]
     for name in names:
         steps += [Step("leave", (name,)), Step("start", (name,), settles=True)]
-    steps += [Step("pause", busiest, hold_s=silent_s), Step("resume", busiest, settles=True)]
-    return [*steps, Step("partition", minority, hold_s=silent_s), Step("heal", settles=True)]
+    steps += [Step("partition", minority, hold_s=silent_s), Step("heal", settles=True)]
+    return [*steps, Step("pause", busiest, hold_s=silent_s), Step("resume", busiest, settles=True)]
 
 
 def requested_steps(arguments: list[list[str]], options: BeamOptions) -> list[Step]:

@@ -17,11 +17,12 @@ from cluster.runtime import clock
 from tui.cli.commands.record import creation_error, write_error
 from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, INTERRUPTED, CommandError
 from tui.cli.mix.check import Check, CheckResult
-from tui.cli.mix.plan import requested_steps, standard_series
+from tui.cli.mix.plan import Step, requested_steps, standard_series
 from tui.cli.mix.session import MixSession, print_mix_output
 from tui.cli.options import appearance_from_args
 from tui.cli.output import show, warn
 from tui.cli.text.json_text import to_json
+from tui.draw.themes import AppearanceOptions
 from tui.keys import PROGRAM
 from tui.recording.writer import Recorder
 from tui.terminal import can_draw
@@ -38,28 +39,36 @@ async def run_project(args: argparse.Namespace) -> int:
     )
     try:
         session = MixSession(options)
+        steps = []
+        if args.check:
+            steps = (
+                requested_steps(args.inject, options) if args.inject else standard_series(options)
+            )
+        appearance = appearance_from_args(args)
         with _recording(session, args.record):
-            try:
-                return await _run_session(session, args)
-            finally:
+            pass  # Reject a bad path now, but leave no empty file if the start is killed.
+        try:
+            if await _unless_stopped(session.start()) == INTERRUPTED:
+                return INTERRUPTED
+            with _recording(session, args.record):
+                return await _run_session(session, args, steps, appearance)
+        finally:
+            with listen_for_stop_signals():  # A second Ctrl-C must not interrupt the cleanup.
                 await session.lab.stop()
     except LabError as error:
         if isinstance(error, StartError) and error.output:
             print_mix_output(f"{error.output}\n".encode())
-        is_usage = error.kind in ("bad-name", "bad-node-count", "no-project")
+        is_usage = error.kind in ("bad-name", "bad-node-count", "bad-port", "no-project")
         if args.json:
             tick_s = options.tick_s or OTP_TICK_S
             show(to_json(CheckResult(False, str(error), [], [], [], tick_s, [])))
         raise CommandError(str(error), EXIT_USAGE if is_usage else EXIT_FAILURE) from None
 
 
-async def _run_session(session: MixSession, args: argparse.Namespace) -> int:
-    options, appearance = session.lab.beam, appearance_from_args(args)
-    steps = []
-    if args.check:
-        steps = requested_steps(args.inject, options) if args.inject else standard_series(options)
-    if await _unless_stopped(session.start()) == INTERRUPTED:
-        return INTERRUPTED
+async def _run_session(
+    session: MixSession, args: argparse.Namespace, steps: list[Step], appearance: AppearanceOptions
+) -> int:
+    options = session.lab.beam
     note = f"net_ticktime is {OTP_TICK_S} s, so the nodes need about a minute to notice a split."
     if options.tick_s:
         note = f"net_ticktime is shortened to {options.tick_s} s. --default-ticktime keeps OTP's {OTP_TICK_S} s."
@@ -94,7 +103,7 @@ async def _unless_stopped(work: Coroutine[None, None, int | None]) -> int:
 
 @contextmanager
 def _recording(session: MixSession, path: Path | None) -> Generator[None]:
-    """Record the session to a new file. The file is deleted if the nodes never start."""
+    """Record the session to a new file. The file is deleted if nothing was recorded."""
     if path is None:
         yield
         return

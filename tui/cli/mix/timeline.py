@@ -43,6 +43,12 @@ class MissingProcess(Struct, frozen=True):
     last_node: NodeId
 
 
+class ProcessOutage(MissingProcess, frozen=True):
+    """A name that no other node took over, and that came back only when its own node did."""
+
+    seconds: float
+
+
 class Timeline:
     def __init__(self, on_event: Callable[[TimelineEvent], None], now: int) -> None:
         self.view = ClusterView()
@@ -56,6 +62,10 @@ class Timeline:
         self._registered_at: dict[_Name, int] = {}
         self._expected: dict[_Name, NodeId] = {}
         """The names that must come back, each with the node that last ran it."""
+        self._stranded_at: dict[_Name, int] = {}
+        """The time since which each name has been missing together with its node."""
+        self.outages: dict[_Name, ProcessOutage] = {}
+        """The longest outage of each name that waited for its own node."""
         self._polled_at = now
         self.quiet_since = now
         """The time of the latest fault, problem or change of connections."""
@@ -64,6 +74,10 @@ class Timeline:
     def missing(self) -> list[MissingProcess]:
         absent = sorted(self._expected.keys() - self._hosts.keys())
         return [MissingProcess(*name, self._expected[name]) for name in absent]
+
+    @property
+    def checked_names(self) -> int:
+        return len(self._expected)
 
     @property
     def has_settled(self) -> bool:
@@ -147,6 +161,7 @@ class Timeline:
             hosts[name] = (*hosts.get(name, ()), process.node)
         self._hosts = hosts
         self._registered_at = {name: self._registered_at.get(name, poll.at) for name in hosts}
+        self._track_outages(poll)
         changes: dict[tuple[EventKind, str], list[_Name]] = {}
         for name in sorted(self._expected.keys() | (before.keys() & hosts.keys())):
             if (nodes := hosts.get(name, ())) != before.get(name, ()):
@@ -155,6 +170,17 @@ class Timeline:
                     self._expected[name] = nodes[0]
         for (kind, text), names in changes.items():
             self.report(kind, f"{text}: {_describe_names(names)}", poll.at)
+
+    def _track_outages(self, poll: Poll) -> None:
+        absent = down_nodes(poll).union(poll.silent)
+        for name, node in self._expected.items():
+            if name not in self._hosts:
+                if node in absent:
+                    self._stranded_at.setdefault(name, poll.at)
+            elif (since := self._stranded_at.pop(name, None)) and self._hosts[name] == (node,):
+                outage = ProcessOutage(*name, node, round((poll.at - since) / 1e6, 1))
+                if outage.seconds >= self.outages.get(name, outage).seconds:
+                    self.outages[name] = outage
 
 
 def _describe_change(old: tuple[NodeId, ...], new: tuple[NodeId, ...]) -> tuple[EventKind, str]:
