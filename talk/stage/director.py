@@ -389,6 +389,12 @@ class Director:
         self._end_cue(cue_index, "skipped", moment)
         self._step_forward(moment)
 
+    def _cancel_skip_request(self) -> None:
+        """Forget a first key press, because the wait that it referred to is over."""
+        self._skip_warned_at = None
+        if self.notice == SKIP_WARNING:
+            self.notice = ""
+
     def _step_backward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.step > 0:
@@ -502,6 +508,7 @@ class Director:
             if cue_index >= len(self.runs) or self.runs[cue_index].state != "running":
                 return  # The result belongs to an earlier slide.
             self.runs[cue_index] = replace(self.runs[cue_index], message=message)
+            self._cancel_skip_request()
             if not succeeded:
                 self.notice = message
                 self._end_cue(cue_index, "failed", moment)
@@ -667,8 +674,6 @@ class Director:
 
     def _end_cue(self, cue_index: int, state: State, moment: StageMoment) -> None:
         self.runs[cue_index] = replace(self.runs[cue_index], state=state, ended=moment.now)
-        if self.notice == SKIP_WARNING and self._find_cue("running", "waiting", "late") is None:
-            self.notice = ""  # No cue is left to skip.
 
     def _find_cue(self, *states: State) -> int | None:
         return next((n for n, run in enumerate(self.runs) if run.state in states), None)
@@ -686,5 +691,7 @@ class Director:
 
     def _collect_commands(self, work: Callable[[], None]) -> list[Order]:
         work()
+        if self._find_cue("running", "waiting", "late") is None:  # No cue is left to skip.
+            self._cancel_skip_request()
         orders, self._orders = self._orders, []
         return orders

@@ -273,7 +273,6 @@ class BeamCluster:
         async with self._command_lock:
             self._modified = True
             command = " ".join(words)
-            self._reader.last = ""
             self._read()  # Process earlier output before the command takes effect.
             self._apply_facts(self._reader.on_command(words, self.now))
             if self._nodes is None:

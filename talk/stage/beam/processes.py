@@ -65,6 +65,8 @@ class BeamNodes:
         self._task = asyncio.create_task(self._run())
 
     async def _run(self) -> None:
+        # A restart takes seconds, during which the controller's output must still be read.
+        requests: list[asyncio.Task[None]] = []
         try:
             await self._lab.start()
             self._process = await self._lab.start_client(self._script)
@@ -72,17 +74,21 @@ class BeamNodes:
             async for raw in self._process.stdout:
                 match raw.decode(errors="replace").split():
                     case ["launcher", order, *arguments]:
-                        self.send_command(["launched", await self._serve(order, arguments)])
+                        requests.append(asyncio.create_task(self._serve(order, arguments)))
                     case words if words:
                         self._on_line(" ".join(words))
                     case _:
                         pass
         except (LabError, OSError):
             pass  # The caller falls back to the recording.
+        finally:
+            for request in requests:
+                request.cancel()
+            await asyncio.gather(*requests, return_exceptions=True)
         self._on_line(ENDED)
 
-    async def _serve(self, order: str, arguments: list[str]) -> str:
-        """Inject a fault or replace all nodes for the controller. Return `ok` or the error."""
+    async def _serve(self, order: str, arguments: list[str]) -> None:
+        """Inject a fault or replace all nodes for the controller, and send it `ok` or the error."""
         lab = self._lab
         try:
             if order == "replace":
@@ -91,9 +97,10 @@ class BeamNodes:
                 await asyncio.gather(*map(lab.restart, lab.nodes.names()))
             else:
                 await lab.inject(ORDERS[order], *map(NodeId, arguments))
-        except LabError as error:
-            return str(error)
-        return "ok"
+        except (LabError, OSError) as error:
+            self.send_command(["launched", *str(error).split()])
+        else:
+            self.send_command(["launched", "ok"])
 
     def send_command(self, command: Iterable[str]) -> None:
         assert self._process is not None

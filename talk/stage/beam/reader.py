@@ -8,6 +8,8 @@ from msgspec.structs import replace
 
 from cluster.facts import (
     Fact,
+    FaultHealed,
+    FaultInjected,
     Payload,
     ProcessObserved,
     RoomCounted,
@@ -31,9 +33,18 @@ RESTART_TIMEOUT_US: Final = 300_000
 """Microseconds after which a crashed room that hasn't restarted counts as failed. A restart takes
 about a millisecond.
 """
-ProcessState = Literal["gone", "paused", "running"]
+ProcessState = Literal["gone", "paused", "running", "starting"]
 SILENCING: Final[dict[str, ProcessState]] = {"kill": "gone", "pause": "paused"}
 RECOVERING: Final = ("resume", "restart")
+_SPLITTING: Final = ("split", "partition")
+_ENDING_SPLIT: Final = ("mend", "heal", "link", "begin", "defaults")
+_PROGRESS: Final = {
+    "restart": "restarting {}…",
+    "split": "netsplit: waiting until both sides run every room…",
+    "mend": "healed: waiting for the duplicates to merge…",
+    "audit": "reading every acknowledged answer back…",
+}
+"""The status to show during each command that can take seconds."""
 
 
 class BeamOutputParser:
@@ -45,7 +56,7 @@ class BeamOutputParser:
     def __init__(self) -> None:
         self.result = BeamResult("starting")
         self.last = ""
-        """Description of the last command's result."""
+        """Description of the last command's progress or result."""
         self._differ = PollDiffer(1)
         self._mesh = ErlangMesh()
         self._links: dict[NodeId, ConnectedNodes] = {}
@@ -59,6 +70,7 @@ class BeamOutputParser:
         self._orphans: set[str] = set()
         """The rooms of killed nodes that haven't restarted yet."""
         self._command = ""
+        self._split: FaultInjected | None = None
         self._load = WorkloadCounted(0, 0, 0, -1, 0, 0, 0, 0)
         self._load_at = 0
         self._polled_at = 0
@@ -74,18 +86,36 @@ class BeamOutputParser:
         self._command = command[0]
         if command[0] == "begin":
             self._count_summaries.clear()
+        self.last = _PROGRESS.get(command[0], "").format(*command[1:])
+        if command[0] in (*_SPLITTING, *_ENDING_SPLIT):
+            return self._replace_split(command, at_us)
         if command[0] in RECOVERING:
             self._faults.pop(NodeId(command[1]), None)
         if command[0] not in (*SILENCING, *RECOVERING):
             return []
         name = NodeId(command[1])
         state: ProcessState = SILENCING.get(command[0], "running")
+        if command[0] == "restart":
+            state = "starting"
         if command[0] in SILENCING:
             self._faults[name], self._fault_times[name] = command[0], at_us
         if command[0] == "kill":
             self._orphans.update(self._rooms_by_node.pop(name, ()))
             self._links.pop(name, None)
-        return [self._fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))]
+        return [self._process_fact(name, state, at_us)]
+
+    def _process_fact(self, name: NodeId, state: ProcessState, at_us: int) -> Fact:
+        return self._fact(LAB, at_us, ProcessObserved(name, state, 0, UNKNOWN_ADDRESS))
+
+    def _replace_split(self, command: tuple[str, ...], at_us: int) -> list[Fact]:
+        """End the current netsplit, and begin another if the command injects one."""
+        old, self._split = self._split, None
+        healed = FaultHealed(old.kind, old.subject, old.peers) if old else None
+        if command[0] in _SPLITTING:
+            side = command[1].split(",")
+            others = sorted({*self._links, *self._faults}.difference(side))
+            self._split = FaultInjected("partition", NodeId(side[0]), tuple(others))
+        return [self._fact(LAB, at_us, change) for change in (healed, self._split) if change]
 
     def on_line(self, line: str, at_us: int) -> list[Fact]:
         """Parse one line of the nodes' output, and return the resulting facts."""
@@ -106,6 +136,10 @@ class BeamOutputParser:
                 return [self._fact(LAB, at_us, RoomCounted(room, "", int(given), int(left)))]
             case "load", [*totals]:
                 return [self._on_load_reported([int(total) for total in totals], at_us)]
+            case "did" | "cannot", [command, *names] if command.rstrip(":") in _PROGRESS:
+                self.last = ""
+                if (keyword, command) == ("did", "restart"):
+                    return [self._process_fact(NodeId(names[0]), "running", at_us)]
             case _:
                 pass
         return []

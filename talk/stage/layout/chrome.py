@@ -61,10 +61,13 @@ def paint_footer(frame: Frame, stage: StageScene) -> None:
         note = f" {fit(stage.beam_status, rule.width - 4)} "
         paint_centred(frame, rule, rule.y, note, "gossip", bold=True)
     position = f"{slide_position(stage.slide, stage.total)}   {elapsed(stage.elapsed_s)}"
-    frame.right(right, y, position, "muted")
     urgent = stage.typed or stage.notice or stage.preparing
     source_end = _paint_data_source_label(frame, stage, y, brief=bool(urgent))
     middle = Box(source_end + 2, y, right - len(position) - source_end - 4, 1)
+    if urgent and text_width(urgent) > middle.width:  # A long notice replaces the position.
+        middle = middle._replace(width=right - middle.x)
+    else:
+        frame.right(right, y, position, "muted")
     text = urgent or _progress_dots(stage, middle.width)
     if middle.width > 12 and text:
         x = (frame.width - text_width(text)) // 2

@@ -161,6 +161,20 @@ def test_skip_warning_clears_when_the_wait_completes() -> None:
     assert board.director.notice == ""
 
 
+def test_impatient_key_press_does_not_count_towards_skipping_a_later_step() -> None:
+    board = on(slide(1, cue(KILL, SUSPECT, Hold(), KILL), need=FIVE), slide(2))
+    board.space()
+    board.did()
+    assert board.director.notice == ""
+    board.space()
+    board.true.add("suspected")
+    board.passes()
+    assert (board.states, board.director.notice) == (["holding"], "")
+    board.space()
+    board.space()
+    assert (board.states, board.director.notice) == (["running"], SKIP_WARNING)
+
+
 def test_returning_to_a_text_slide_requests_no_cluster() -> None:
     board = on(
         slide(1, need=FIVE), slide(2, steps=1), slide(3, cue(KILL), need=ClusterSpec(nodes=3))

@@ -2,12 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
+import re
+from unittest.mock import AsyncMock
+
+import pytest
+
+from cluster.values.members import NodeId
 from talk.check import check
 from talk.deck.parser import read_deck
+from talk.pictures.rooms import paint_tiles
+from talk.stage.beam.cluster import RECORDED_FINAL, BeamCluster
+from talk.stage.beam.processes import BeamNodes
 from talk.stage.beam.reader import BeamOutputParser
 from talk.stage.measures import MEASURES
 from talk.stage.simulated import SimulatedBackend
 from tui.fold.fold import fold
+from tui.scene import Scene
+from tui.status.state.coverage import node_state
 from tui.view.model import ClusterView
 
 DECK = """\
@@ -46,6 +58,48 @@ async def test_later_slide_audits_the_nodes_that_were_killed_and_split() -> None
     assert first is not None
     assert second is not None
     assert 0 < first.total < second.total
+
+
+@pytest.mark.parametrize("size", [(74, 8), (74, 13), (114, 17)])
+async def test_divider_separates_the_sides_until_the_heal(size: tuple[int, int]) -> None:
+    cluster = BeamCluster(use_real_nodes=False, real_time=False, recording_path=RECORDED_FINAL)
+
+    async def rows_after(*commands: str) -> str:
+        for command in commands:
+            await cluster.perform(tuple(command.split()))
+        cluster.take_new_facts()
+        frame = paint_tiles(Scene(cluster.view, cluster.now), *size)
+        assert frame is not None
+        return " ".join(re.findall(r"n\d|SPLIT", "".join(map("".join, frame.chars))))
+
+    assert await rows_after("final", "kill n3", "restart n3") == "n1 n2 n3 n4 n5"
+    assert await rows_after("split n1,n2") == "n1 n2 SPLIT n3 n4 n5"
+    assert await rows_after("mend") == "n1 n2 n3 n4 n5"
+
+
+def test_restarting_node_is_shown_as_starting() -> None:
+    parser, n2 = BeamOutputParser(), NodeId("n2")
+    facts = parser.on_line("sees n1 n2", 1_000) + parser.on_line("sees n2 n1", 2_000)
+    facts += parser.on_command(("kill", n2), 3_000) + parser.on_line("sees n1", 4_000)
+    view = fold(ClusterView(), facts + parser.on_command(("restart", n2), 5_000))
+    assert node_state(view, n2, 5_000).word == "starting"
+    assert n2 in parser.last
+    view = fold(view, parser.on_line("did restart n2", 6_000))
+    assert (view.nodes[n2].process, parser.last) == ("running", "")
+
+
+async def test_output_is_read_while_a_node_restarts(monkeypatch: pytest.MonkeyPatch) -> None:
+    lab, stdout, lines = AsyncMock(), asyncio.StreamReader(), asyncio.Queue[str]()
+    lab.start_client.return_value.stdout = stdout
+    lab.inject = lambda *_: asyncio.Event().wait()
+    monkeypatch.setattr("talk.stage.beam.processes.BeamLab", lambda *_: lab)
+    stdout.feed_data(b"launcher start n3\nload 9 0 -1 0 0\n")
+    nodes = BeamNodes(lines.put_nowait, final=True)
+    await nodes.start()
+    try:
+        assert await asyncio.wait_for(lines.get(), 10) == "load 9 0 -1 0 0"
+    finally:
+        await nodes.end()
 
 
 def test_lost_answers_reach_the_view() -> None:
