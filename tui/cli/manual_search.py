@@ -11,7 +11,7 @@ from tui.cli.manual_pages import page_files
 _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
 _HEADING_WEIGHT: Final = 10
-"""The number of matches in the text that a match in the heading is worth."""
+"""The number of matches in the text that a match in the heading or the page's name is worth."""
 
 
 class SearchResult(NamedTuple):
@@ -38,7 +38,9 @@ def _search(sections: list[tuple[str, str, str]], phrases: list[str]) -> list[Se
             _HEADING_WEIGHT * len(p.findall(heading)) + len(p.findall(text)) for p in patterns
         ]
         if all(scores):
-            results.append(SearchResult(page, heading, _excerpt(text, patterns[0]), sum(scores)))
+            names_page = all(p.search(page.replace("-", " ")) for p in patterns)
+            score = sum(scores) + _HEADING_WEIGHT * names_page
+            results.append(SearchResult(page, heading, _excerpt(text, patterns[0]), score))
     return sorted(results, key=lambda result: -result.score)
 
 
@@ -58,6 +60,8 @@ def _sections() -> Iterator[tuple[str, str, str]]:
                 in_code = not in_code
             elif not in_code and re.match(r"#+ ", line):
                 sections.append([line.lstrip("#")])
+            elif not in_code and line.lstrip().startswith("|"):
+                sections[-1].append(_table_row_text(line))
             else:
                 sections[-1].append(line)
         for heading, *lines in sections:
@@ -65,9 +69,18 @@ def _sections() -> Iterator[tuple[str, str, str]]:
                 yield page, _plain_text(heading), _plain_text(" ".join(lines))
 
 
+def _table_row_text(line: str) -> str:
+    """Return a table row as "first cell: second; third.", or an empty string for the header's rule."""
+    cells = [
+        cell.strip().removesuffix(".") for cell in re.split(r"(?<!\\)\|", line) if cell.strip(" :-")
+    ]
+    text = ": ".join(filter(None, (*cells[:1], "; ".join(cells[1:]))))
+    return text and text.replace("\\|", "|") + "."
+
+
 def _plain_text(markdown: str) -> str:
     text = re.sub(r"!?\[([^\]]*)\]\([^)]*\)", r"\1", markdown)
-    return " ".join(re.sub(r"<!--.*?-->|\|(?:---\|)+|\*\*|`", "", text).split())
+    return " ".join(re.sub(r"<!--.*?-->|\*\*|`", "", text).split())
 
 
 def _excerpt(text: str, pattern: re.Pattern[str]) -> str:

@@ -39,6 +39,8 @@ contain it.
 class Parser(OptionParser):
     """An argument parser that reports an error in one line, without the usage text."""
 
+    takes_any_text = False
+    """Whether an unknown option counts as a positional argument."""
     _mixes = False
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
@@ -80,6 +82,11 @@ class Parser(OptionParser):
         if self._mixes or self._subparsers is not None:
             return super().parse_known_args(args, namespace)
         self._mixes = True
+        if self.takes_any_text:
+            known = self._option_string_actions
+            args = [
+                a if "--" in args or any(o.startswith(a) for o in known) else FREE + a for a in args
+            ]
         self._arguments = tuple(_mark_positionals(args))
         try:
             parsed, unknown = self.parse_known_intermixed_args(_mark_positionals(args), namespace)

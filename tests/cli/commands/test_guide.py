@@ -183,3 +183,15 @@ def test_addresses_of_running_clusters_are_completed(
         "127.0.0.1:7400",
         "127.0.0.1:7401",
     ]
+
+
+@pytest.mark.usefixtures("installed_manual")
+def test_search_prefers_the_named_page_and_finds_options_in_tables(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (tmp_path / "a.md").write_text(
+        "## Undo in step mode\n\n| A | B |\n|---|--:|\n| `--n` | Count |\n"
+    )
+    (tmp_path / "step-mode.md").write_text("# Stepping\n\nUse step mode.\n")
+    assert [result.page for result in search_manual("step mode")] == ["step-mode", "a"]
+    assert "A: B. --n: Count." in run(capsys, "help", "--n")

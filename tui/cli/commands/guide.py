@@ -79,7 +79,7 @@ def add(commands: Commands) -> None:
     command.add_argument(
         "rest", nargs="*", help=argparse.SUPPRESS
     )  # A term can have several words.
-    command.epilog = HELP_ENDS
+    command.epilog, command.takes_any_text = HELP_ENDS, True
     command.set_defaults(commands=commands)
 
     command = commands.add(
@@ -130,7 +130,9 @@ def show_help(args: argparse.Namespace) -> int:
         note = f"\nRun `{args.prog} help {term.name}` for a short definition.\n" if term else ""
         _show_manual_file(page_files()[stems[name]], args.prog, note)
     elif (
-        name not in GLOSSARY and look_up(name) is None and (found := _search_text(topic, args.prog))
+        name not in GLOSSARY
+        and (name.startswith("-") or look_up(name) is None)
+        and (found := _search_text(topic, args.prog))
     ):
         say(found)
     else:
