@@ -160,6 +160,8 @@ class StepState(Struct, frozen=True):
     """The part that each node plays in the latest operation, such as "coordinator"."""
     forecast: str = ""
     """A sentence that says what a read of `key` would do now."""
+    serial: int = 0
+    """Identifies the last step. Unlike `steps`, it doesn't restart when step mode begins again."""
 
     def fire_command(self, index: int) -> StepCommand:
         """Return the command that fires the timer at this index of `timers`."""

@@ -369,6 +369,8 @@ class TutorialApp(MasterlessApp):
         scene = replace(
             scene, simulated_nodes=bool(self.session and self.session.backend.simulated)
         )
+        if self.session is not None and scene.stepping is not None:
+            scene = replace(scene, finished_operations=tuple(self.session.backend.operations))
         if self.in_menu:
             return self._menu_frame(scene, width, height)
         if self.session is None or self._is_starting():

@@ -151,18 +151,26 @@ class Lesson(Struct, frozen=True):
         )
 
 
+class _PathError(DeckError):
+    """An error about a whole file or directory, formatted without a line number."""
+
+    def __init__(self, path: Path, message: str) -> None:
+        super().__init__(str(path), 1, message)
+        self.args = (f"cannot read lessons from {self.path!r}: {self.sentence}",)
+
+
 def open_lessons(path: Path = BUNDLED) -> tuple[Lesson, ...]:
     """Read one lesson, or all lessons of a directory in name order. Raise `DeckError` on failure."""
     paths = _lesson_files(path) if path.is_dir() else [path]
     if not paths:
-        raise DeckError(str(path), 1, "this directory contains no lessons (.md files)")
+        raise _PathError(path, "this directory contains no lessons (.md files)")
     lessons: list[Lesson] = []
     for number, file in enumerate(paths, start=1):
         try:
             text = read_deck_text(str(file))
         except (OSError, ValueError) as error:
             reason = error.strerror if isinstance(error, OSError) else error
-            raise DeckError(str(file), 1, f"this file cannot be read: {reason}") from None
+            raise _PathError(file, str(reason)) from None
         lessons.append(read_lesson(text, str(file), number))
     return tuple(lessons)
 

@@ -146,7 +146,7 @@ class MasterlessApp(App[int]):
         try:
             source, self.faults.injector = await self._begin(self.feed.facts.append)
             if self.options.greeting:
-                self.state.show_notice(self.options.greeting)
+                self.state.announce(self.options.greeting)
             await source.run(self.feed.facts.append)
         except Exception as error:
             self.failure = error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from typing import Final, Literal
 
 from msgspec.structs import replace
@@ -84,6 +85,11 @@ class KeyControls:
             notice += " The simulation is paused; press space to resume it."
         if not self.operations.stepping or not self._state.shows_steps:
             self._state.show_notice(notice)
+
+    def record_simulated(self, operation: KeyOperation) -> KeyOperation:
+        """Record a simulation's read or write. In a replay, its facts haven't been folded yet."""
+        self._feed.apply_facts_until(sys.maxsize)
+        return self.operations.record(operation, self._feed.view)
 
     def mark_operation(self, operation: KeyOperation) -> None:
         """Put a finished operation on the timeline."""

@@ -117,12 +117,16 @@ class KeyOperations:
         self._pending += 1
         try:
             async with nullcontext() if self.stepping else self._lock:
-                result = await self.store.perform(operation, view)
-                result = annotate_operation(result, self.finished, view)
-                self.finished = (*self.finished, result)[-FINISHED_MAX:]
-                return result
+                return self.record(await self.store.perform(operation, view), view)
         finally:
             self._pending -= 1
+
+    def record(self, operation: KeyOperation, view: ClusterView) -> KeyOperation:
+        """Add an operation to `finished` unless it is there, and return it with its annotations."""
+        if not any(operation is other for other in self.finished):
+            operation = annotate_operation(operation, self.finished, view)
+            self.finished = (*self.finished, operation)[-FINISHED_MAX:]
+        return operation
 
     def cancel(self) -> None:
         """Abandon the user's unfinished operations, and forget the finished ones."""

@@ -14,6 +14,8 @@ from tui.draw.themes import (
 from tui.names import ScreenName
 
 NOTICE_US: Final = 5_000_000
+ANNOUNCEMENTS_MAX: Final = 4
+"""Number of notices that may wait for their turn."""
 
 
 @dataclass
@@ -30,6 +32,9 @@ class DashboardState:
     step_screen: ScreenName = "flow"
     """The tab that step mode opens. Its keys work there and on the Messages tab."""
     _notice_until: int = 0
+    is_announcing: bool = False
+    """Whether the notice came from `announce`."""
+    _announcements: list[str] = field(default_factory=list)
 
     def request_repaint(self) -> None:
         self.dirty = True
@@ -43,7 +48,18 @@ class DashboardState:
         """Show a notice for a few seconds."""
         if not self.closing:
             self.notice, self._notice_until, self.dirty = notice, clock.now() + NOTICE_US, True
+            self.is_announcing = False
+
+    def announce(self, notice: str) -> None:
+        """Show a notice that no input of the user caused. It waits for earlier notices of that kind."""
+        if not (self.notice and self.is_announcing):
+            self.show_notice(notice)
+            self.is_announcing = True
+        elif len(self._announcements) < ANNOUNCEMENTS_MAX:
+            self._announcements.append(notice)
 
     def expire_notice(self) -> None:
         if self.notice and not self.closing and clock.now() > self._notice_until:
             self.notice, self.dirty = "", True
+        if self._announcements and not self.notice:
+            self.announce(self._announcements.pop(0))

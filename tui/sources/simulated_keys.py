@@ -31,6 +31,16 @@ def to_request(number: int, operation: KeyOperation) -> ManualRequest:
     )
 
 
+def finished_operation(result: RequestResult) -> KeyOperation:
+    """Return the key operation that a result ends, whether the user or a link started it."""
+    request = result.request
+    assert request is not None
+    key, value = request.key.decode(), request.value.decode()
+    operation = KeyOperation(request.kind, key, value, request.node, result.sent_at)
+    operation = replace(operation, r=request.r, w=request.w, increments=request.increments)
+    return with_result(operation, result)
+
+
 def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOperation:
     """Return a copy of a key operation with its outcome filled in. `result` is None if the user
     rewound the simulation during the request.
@@ -39,6 +49,10 @@ def with_result(operation: KeyOperation, result: RequestResult | None) -> KeyOpe
     if result is None:
         outcome = "unknown" if operation.kind == "put" else "failed"
         return replace(operation, outcome=outcome, detail="the simulation was rewound")
+    writes = tuple(map(format_stored_value, result.open_writes))
+    operation = replace(
+        operation, overlapped=result.overlapped, open_writes=writes, step=result.step
+    )
     match result.response:
         case None:
             outcome = "unknown" if result.write_sent else "failed"

@@ -17,7 +17,9 @@ LABEL_CHARS_MAX: Final = 24
 """Characters of a key or a value that a notice shows."""
 VALUE_CHARS_MAX: Final = 200
 """Characters that are kept of each value that a read returns."""
-StaleCause = Literal["sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost"]
+StaleCause = Literal[
+    "sloppy-quorum", "rings-differ", "small-quorums", "other-master", "lost", "left-ring"
+]
 STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
     "sloppy-quorum": (
         "a fallback counted in a quorum",
@@ -38,6 +40,10 @@ STALE_CAUSES: Final[dict[StaleCause, tuple[str, str]]] = {
     "lost": (
         "a replica has lost the write",
         "A node that acknowledged the write has lost or discarded it.",
+    ),
+    "left-ring": (
+        "the write's replicas left the ring",
+        "Every node that acknowledged the write has left the ring, and the new replicas lack it.",
     ),
 }
 """A phrase and a sentence that explain why a stale read succeeded."""
@@ -89,6 +95,12 @@ class KeyOperation(Struct, frozen=True):
     """The write quorum, or 0 for the cluster's default."""
     increments: bool = False
     """Whether a put adds 1 to a simulated counter. `value` is then an optional request identifier."""
+    overlapped: int = 0
+    """The number of operations that finished while this operation was running."""
+    open_writes: tuple[str, ...] = ()
+    """The values of the writes to the key that were still running when this operation finished."""
+    step: int | None = None
+    """The `StepState.serial` of the step that finished the operation, or None outside step mode."""
 
 
 class KeyStore(Protocol):

@@ -78,6 +78,21 @@ class RequestResult(Struct, frozen=True):
     """None if the node didn't respond."""
     write_sent: bool = False
     """Whether a write reached the node, so that it might be applied even without a response."""
+    request: ManualRequest | None = None
+    sent_at: int = 0
+    overlapped: int = 0
+    """The number of requests that finished while this request was open."""
+    open_writes: tuple[bytes, ...] = ()
+    """The values of the unfinished writes to the same key."""
+    step: int | None = None
+    """The `StepState.serial` of the step that finished the request, or None outside step mode."""
+
+
+class _Sent(Struct):
+    request: ManualRequest
+    call: Call
+    at: int
+    overlapped: int = 0
 
 
 def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]:
@@ -98,7 +113,7 @@ class ManualRequests:
     def __init__(self, world: World, stepper: Stepper | None = None) -> None:
         self._world = world
         self._stepper = stepper or Stepper(world)
-        self._calls: dict[int, Call] = {}
+        self._sent: dict[int, _Sent] = {}
         self._results: list[RequestResult] = []
         self._open: dict[int, bool] = {}
         """For each unfinished request, whether its write was sent."""
@@ -112,9 +127,8 @@ class ManualRequests:
         self._open[number] = False
         self._keys[number] = format_key(request.key)
         is_get, ask = request.kind == "get", self._stepper.gate.ask
-        call = self._calls[number] = Call(
-            request.label, request.key, is_get, world.now + TIMEOUT_US
-        )
+        call = Call(request.label, request.key, is_get, world.now + TIMEOUT_US)
+        self._sent[number] = _Sent(request, call, world.now)
         call.node, call.prepares = request.node, not is_get
         self._stepper.follow(call)
         if request.node not in world.hosts:
@@ -167,8 +181,18 @@ class ManualRequests:
         if number not in self._open:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
-        self._calls.pop(number).finish(response, write_sent=self._open[number])
-        self._results.append(RequestResult(number, response, self._open.pop(number)))
+        sent, write_sent = self._sent.pop(number), self._open.pop(number)
+        sent.call.finish(response, write_sent=write_sent)
+        for other in self._sent.values():
+            other.overlapped += 1
+        request, step = sent.request, self._stepper.running_step
+        others = (other.request for other in self._sent.values())
+        writes = tuple(o.value for o in others if (o.kind, o.key) == ("put", request.key))
+        self._results.append(
+            RequestResult(
+                number, response, write_sent, request, sent.at, sent.overlapped, writes, step
+            )
+        )
         self._world.after(LINGER_US, lambda: self._stop_tracking(number))
 
     def _stop_tracking(self, number: int) -> None:

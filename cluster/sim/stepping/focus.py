@@ -20,7 +20,7 @@ from cluster.sim.stepping.contents import (
 )
 from cluster.sim.stepping.gate import Flight, MessageGate
 from cluster.store.operations import Operation
-from cluster.store.ring import partition_of
+from cluster.store.ring import Ring, partition_of
 from cluster.values.members import SUSPECT, NodeId
 from cluster.values.steps import CLIENT, StepReplica, StepTimer
 from cluster.values.versions import EMPTY, Versions, includes_versions, was_ever_written
@@ -89,6 +89,7 @@ class Focus:
         self.latest: Call | Probe | None = None
         self._pings: list[tuple[str, Ping]] = []
         """The followed pings, each with its sender."""
+        self._last_ring: Ring | None = None
 
     @property
     def keys(self) -> list[bytes]:
@@ -145,6 +146,14 @@ class Focus:
             if host.node is not None:
                 operations = host.node.coordinator.operations.open.values()
                 yield from ((host, op) for op in operations if op.request.key in keys)
+
+    def is_queued(self) -> bool:
+        """Return whether an operation waits behind other requests in a running master's queue."""
+        operations = list(self._operations())
+        return not any(op.suboperation for _, op in operations) and any(
+            host.running and host.node is not None and host.node.policy.queued()
+            for host, _ in operations
+        )
 
     # --- timers and progress ---------------------------------------------------------------------
 
@@ -308,9 +317,16 @@ class Focus:
     def _nodes(self) -> list[Node]:
         return [host.node for host in self._world.hosts.values() if host.node is not None]
 
+    def remember_ring(self) -> None:
+        """Keep the ring, so that the replicas stay known if the next step kills the last node."""
+        self._last_ring = self._ring()
+
+    def _ring(self) -> Ring | None:
+        return next((node.placement.ring for node in self._nodes()), self._last_ring)
+
     def _owners(self, key: bytes) -> tuple[str, ...]:
-        partition, nodes = partition_of(key, self._world.config.ring.partitions), self._nodes()
-        return nodes[0].placement.ring.owners[partition] if nodes else ()
+        partition, ring = partition_of(key, self._world.config.ring.partitions), self._ring()
+        return ring.owners[partition] if ring is not None else ()
 
     def stored(self, key: bytes) -> dict[str, Versions]:
         """Return the versions of a key on each disk that has the key."""
@@ -334,7 +350,7 @@ class Focus:
                 "down" if host.node is None else "paused" if host.paused else "",
                 "" if newest or not writes else _WRITE_NOTES.get(writes[-1].fate, ""),
                 f"keeps a hint for {', '.join(hints)}" if hints else "",
-                "" if name in owners or hints else "not a replica",
+                "" if name in owners or hints or not owners else "not a replica",
             )
             note = ", ".join(filter(None, notes))
             yield StepReplica(name, values_of(versions), versions.context, newest, note)

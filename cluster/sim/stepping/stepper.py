@@ -2,7 +2,8 @@
 
 A step is one action of the user. After the action, the simulation runs only until the messages that it
 caused are about to arrive and the disks have committed, which takes a few simulated milliseconds.
-Unrelated messages are delivered during that time. Only `fire` and `probe` advance time further.
+Unrelated messages are delivered during that time. Only `fire`, `probe` and the wait in a master's
+queue advance time further.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ HISTORY_MAX: Final = 200
 RESET_WAIT_US: Final = 3 * MS
 """Time that a step lasts after a fault, so that peers notice closed and refused connections."""
 QUEUE_WAIT_US: Final = 20 * MS
-"""Longest wait for an operation that has no message in flight, such as one in a master's queue."""
+"""Longest wait for an operation that has no message in flight and is not in a master's queue."""
 SETTLE_MAX_US: Final = (DELAY_MS_MAX + 1_000) * MS
 """Longest wait for a travelling message. It exceeds the longest delay that a user can inject."""
 PROBE_ROUNDS: Final = 4
@@ -54,6 +55,7 @@ class Stepper:
         self._events = StepEvents()
         self._history: list[Flight | StepNote] = []
         self._steps = 0
+        self._serial = 0
         self._sentence = ""
         self._state: StepState | None = None
 
@@ -61,6 +63,11 @@ class Stepper:
     def active(self) -> bool:
         """Whether step mode is on."""
         return self.gate.stepping
+
+    @property
+    def running_step(self) -> int | None:
+        """The `StepState.serial` that the current action leads to, or None outside step mode."""
+        return self._serial + 1 if self.active else None
 
     # --- the user's actions ----------------------------------------------------------------------
 
@@ -124,6 +131,7 @@ class Stepper:
         self._focus.forget_finished()
         self._history = [flight for flight in self.gate.flights if flight.followed]
         self.gate.stepping, self._steps = True, 0
+        self._serial += 1
         self._world.watchers.append(self._on_fact)
         self._sentence = (
             "Time stands still, and your next read, write or probe stops at each message."
@@ -161,6 +169,7 @@ class Stepper:
         focus = self._focus
         if not self.active:
             return f"You {action()}."
+        focus.remember_ring()
         before = {key: focus.stored(key) for key in focus.keys}
         finished = [call for call in focus.calls if call.result]
         events = self._events = StepEvents()
@@ -168,7 +177,7 @@ class Stepper:
         self._state = None
         self._run_until(self._is_settled, SETTLE_MAX_US)
         self._run_until(self._offers_choice, QUEUE_WAIT_US)
-        self._run_until(self._is_settled, SETTLE_MAX_US)
+        self._run_until(self._needs_user, SETTLE_MAX_US)
         self.gate.discard_undeliverable()
         notes = [note for key, old in before.items() for note in self._disk_changes(key, old)]
         events.changes[:0] = [(note.node, note.text) for note in notes]
@@ -180,6 +189,7 @@ class Stepper:
         events.results = [f"{call.label} {call.result}" for call in ended]
         events.down = {name for name, host in self._world.hosts.items() if host.node is None}
         self._steps += 1
+        self._serial += 1
         self._sentence = explain(clause, events, self._describe_no_effect())
         return self._sentence
 
@@ -198,6 +208,10 @@ class Stepper:
     def _offers_choice(self) -> bool:
         unfinished = any(not call.result for call in self._focus.calls)
         return not unfinished or any(flight.followed for flight in self.gate.flights)
+
+    def _needs_user(self) -> bool:
+        """Return whether the step is over. A queue drains without a choice of the user."""
+        return self._is_settled() and (self._offers_choice() or not self._focus.is_queued())
 
     def _is_settled(self) -> bool:
         keys, world = self._focus.keys, self._world
@@ -284,6 +298,7 @@ class Stepper:
                 tuple(focus.replicas(key, followed)) if key else (),
                 focus.roles(),
                 focus.forecast(key) if key else "",
+                self._serial,
             )
         return self._state
 

@@ -387,3 +387,27 @@ def test_delivering_everything_completes_a_write_and_a_read(architecture: Archit
         assert state.progress == result
         masters = [name for name, role in state.roles.items() if role == "master"]
         assert masters == ([] if architecture == "masterless" else ["n1"])
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("architecture", get_args(ArchitectureName))
+def test_delivering_every_message_completes_an_operation_under_load(
+    architecture: ArchitectureName, seed: int
+) -> None:
+    random, simulation = Random(seed), WatchedWorld(Setup(seed, 5, architecture=architecture))
+    simulation.world.run(START + random.randrange(4 * SECOND, 8 * SECOND))
+    play(simulation, "step")
+    for line, result in [("put n{} cat new", "succeeded"), ("get n{} cat", "returned new")] * 2:
+        state = play(simulation, line.format(random.randint(1, 5)))
+        while state.messages and state.steps < 200:
+            state = play(simulation, "deliver")
+        assert state.progress == result
+
+
+def test_nodes_keep_their_roles_when_the_last_node_is_killed() -> None:
+    simulation = stepping()
+    before = play(simulation, "put n4 cat new; deliver; kill n1; kill n2; kill n3; kill n5")
+    after = play(simulation, "kill n4")
+    assert after.roles == before.roles
+    assert after.replicas[1:] == before.replicas[1:]

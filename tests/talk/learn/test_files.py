@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from talk.cli_files import check_writable
+from talk.deck.model import DeckError
 from talk.learn.lesson import BUNDLED, open_lessons
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import TEXT, run_command, short_lesson
@@ -97,3 +98,8 @@ def test_checking_an_output_path_preserves_a_link_to_a_new_file(tmp_path: Path) 
     link.symlink_to(tmp_path / "target.html")
     check_writable(link)
     assert list(tmp_path.iterdir()) == [link]
+
+
+def test_error_for_a_missing_directory_has_no_line_number(tmp_path: Path) -> None:
+    with pytest.raises(DeckError, match=r"nope(?!:1)"):
+        open_lessons(tmp_path / "nope")

@@ -5,6 +5,7 @@ user delivers or drops each simulated message.
 from __future__ import annotations
 
 import re
+from contextlib import asynccontextmanager
 from typing import get_args
 
 import pytest
@@ -12,8 +13,10 @@ from msgspec.structs import replace
 
 from cluster.config import ArchitectureName
 from cluster.sim.interactive.commands import Setup
+from cluster.sim.interactive.links import MAY_DIFFER, link_notice, parse_link
 from tests.sim.stepping.support import play, stepping
 from tests.tui.dashboard.test_app import see, see_text, shown
+from tui.app import connect_simulation
 from tui.commands import InvalidCommandError, completions, parse_command
 from tui.dashboard.actions import FaultInjector
 from tui.dashboard.app import MasterlessApp
@@ -61,6 +64,8 @@ def test_small_screen_shows_the_choices_the_replicas_and_the_whole_sentence(
         for size in ((40, 12), (100, 12), (40, 30), (60, 18), (60, 20), (120, 36), (200, 60)):
             lines = paint_screen("flow", scene, *size).lines()
             assert "STEP" in lines[1]
+            if size == (60, 18):
+                assert all(row[0] in "╭│╰" for row in lines[2:-1])
             for first in state.messages[:1]:
                 assert any(f"▸{first.sender} → {first.receiver}" in row for row in lines), size
 
@@ -100,3 +105,73 @@ async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
             await see(pilot, lambda: app.steps.view is None and source.now > now)
     finally:
         await source.stop()
+
+
+@asynccontextmanager
+async def opened(fragment: str):
+    """Yield a dashboard that has replayed a link, and its pilot."""
+    link = parse_link(f"#rooms=0&answers_per_s=0&{fragment}")
+    source = SimSource(link.setup, link=link)
+
+    async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
+        return source, source
+
+    options = DashboardOptions(
+        title="sim", greeting=link_notice(link, ""), store=source, steps=source
+    )
+    app = MasterlessApp(begin, options, now=lambda view: max(source.now, view.at), clockwork=source, environ={})  # fmt: skip
+    connect_simulation(app, source)
+    try:
+        async with app.run_test(size=(80, 24)) as pilot:
+            await see(pilot, lambda: source.now >= link.shown_from and not source.rewinding_to)
+            yield app, pilot
+    finally:
+        await source.stop()
+
+
+@pytest.mark.slow
+async def test_step_calls_a_read_stale_only_if_the_write_was_acknowledged_before_it() -> None:
+    steps = (
+        "step", "put n3 cat new w=1", "deliver", "deliver n3 client reply",
+        "get n1 cat r=1", "deliver client n1 request", "deliver n1 client reply",
+    )  # fmt: skip
+    link = "nodes=3&at=6&do=5+put+n3+cat+old" + "".join(f"&do=6+{step}" for step in steps)
+    async with opened(link) as (app, pilot):
+
+        async def is_stale_after(step: int, *commands: str) -> bool:
+            for command in commands:
+                before = app.steps.view
+                app.command_line.run_command(command)
+                await see(pilot, lambda before=before: app.steps.view != before)
+            await see_text(pilot, f"STEP {step}")
+            return "Stale read" in shown(app)
+
+        assert await is_stale_after(6)
+        assert app.keys.operations.finished[-1].missed.cause == "small-quorums"
+        assert not await is_stale_after(5, "back")
+        assert await is_stale_after(6, steps[-1])
+        assert not await is_stale_after(2, *["back"] * 4)
+        app.command_line.run_command("quorum r=1 w=1")
+        await pilot.press("right")
+        await see(pilot, lambda: app.state.selection.selected == "n1")
+        assert not await is_stale_after(6, "get cat", steps[-2], steps[3], steps[-1])
+        assert [each.values for each in app.keys.operations.finished] == [(), (), ("old",)]
+
+
+@pytest.mark.slow
+async def test_read_misses_the_write_of_a_link_whose_only_replica_left_the_ring() -> None:
+    async with opened("replicas=1&do=5+put+n4+cat+b&do=6+kill+n4&at=22") as (app, pilot):
+        app.command_line.run_command("get cat")
+        await see(pilot, lambda: len(app.keys.operations.finished) == 2)
+        assert app.keys.operations.finished[-1].missed.cause == "left-ring"
+
+
+@pytest.mark.slow
+async def test_skipped_action_waits_for_the_version_warning(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr("tui.dashboard.state.NOTICE_US", 10**9)
+    async with opened("do=5+kill+n9&do=5+step&sim=abc") as (app, pilot):
+        assert app.state.notice == MAY_DIFFER
+        app.state.show_notice("")
+        await see(pilot, lambda: "n9" in app.state.notice)

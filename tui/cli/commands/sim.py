@@ -328,9 +328,7 @@ def _read_link(args: argparse.Namespace) -> Link | None:
     except LinkError as error:
         raise CommandError(f"invalid link: {error}", EXIT_USAGE) from None
     if link.lesson:
-        message = (
-            f"this link opens lesson {link.lesson}. To take a lesson, run `{args.prog} learn`."
-        )
+        message = f"sim cannot open a link to a lesson. Run `{args.prog} learn --list` to see the lessons."
         raise CommandError(message, EXIT_USAGE)
     if link_notice(link, simulator_fingerprint()) is MAY_DIFFER:
         warn(MAY_DIFFER)  # In the dashboard, another notice can replace this one at once.

@@ -59,7 +59,8 @@ class StepControls:
         self._keys.operations.stepping = new is not None
         if new == (old.state if old is not None else None):
             return
-        self._state.show_notice("")
+        if self.busy or not self._state.is_announcing:
+            self._state.show_notice("")
         if new is None:
             self.view, self._views = None, {}
             return
@@ -68,7 +69,10 @@ class StepControls:
             self._state.selection = open_screen(self._state.selection, self._state.step_screen)
         self.view = StepView(new, _first_choice(new), old is not None and old.shows_background)
         if old is not None and new.steps < old.state.steps and new.steps in self._views:
+            operations = self._keys.operations
+            kept = tuple(each for each in operations.finished if (each.step or 0) <= new.serial)
             self.on_undo(self._views[new.steps])
+            operations.finished = kept
         self._feed.apply_facts_until(sys.maxsize)
         self._views[new.steps] = self._feed.view
 

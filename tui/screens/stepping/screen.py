@@ -14,6 +14,7 @@ from tui.screens.chrome.verdict_bar import ROW
 from tui.screens.panels.wrapping import wrap
 from tui.screens.stepping.panels import paint_choices, paint_replicas, paint_selected, replica_rows
 from tui.screens.stepping.sequence import paint_sequence
+from tui.view.key_operation import describe_operation
 from tui.view.stepping import StepView
 
 SENTENCE_ROWS_MAX: Final = 5
@@ -45,7 +46,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_panels(frame: Frame, scene: Scene, steps: StepView, body: Box) -> None:
-    box, width = _paint_sentence(frame, body, steps.state, titled=True), body.width
+    box, width = _paint_sentence(frame, scene, body, steps.state, titled=True), body.width
     side = _SIDE_COLUMNS[width >= _WIDE]
     if body.height >= _TALL:
         box, replicas = box.split_bottom(replica_rows(steps.state, box))
@@ -80,7 +81,7 @@ def paint_compact(frame: Frame, scene: Scene, box: Box) -> None:
     """
     if (steps := scene.stepping) is not None:
         is_portrait = _is_portrait(box)
-        box = _paint_sentence(frame, box, steps.state, titled=False)
+        box = _paint_sentence(frame, scene, box, steps.state, titled=False)
         if is_portrait:
             _paint_column(frame, scene, steps, box)
             return
@@ -104,12 +105,14 @@ def paint_banner(frame: Frame, steps: StepView) -> None:
     frame.text(x, ROW, first_fitting(hints, frame.width - x - 1), bg="warn.bg")
 
 
-def _paint_sentence(frame: Frame, box: Box, state: StepState, *, titled: bool) -> Box:
+def _paint_sentence(frame: Frame, scene: Scene, box: Box, state: StepState, *, titled: bool) -> Box:
     """Draw the explanation of the last step at the bottom of `box`, and return the rest of the box."""
     rows = max(1, min(SENTENCE_ROWS_MAX, box.height // 3))
-    lines = wrap(state.sentence, max(10, box.width - 4), max_lines=rows, break_on_hyphens=False)
+    stale = [op for op in scene.finished_operations if op.missed and op.step == state.serial]
+    text = " ".join((*map(describe_operation, stale), state.sentence))
+    lines = wrap(text, max(10, box.width - 4), max_lines=rows, break_on_hyphens=False)
     rest, area = box.split_bottom(max(2, len(lines)) + 2 * titled)
     area = paint_panel(frame, area, "Last step") if titled else area.inset(2, 0)
     for y, line in enumerate(lines[: area.height], area.y):
-        frame.text(area.x, y, line)
+        frame.text(area.x, y, line, "warn" if stale else "")
     return rest

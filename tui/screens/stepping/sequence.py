@@ -9,7 +9,7 @@ from cluster.values import steps as values
 from cluster.values.members import NOBODY, NodeId
 from cluster.values.steps import RESPONSE_KINDS, StepMessage, StepNote
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, paint_panel
+from tui.draw.panel import Box, fit, paint_panel
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import LANE_GAP_MIN, DiagramStyle, Lane, paint_diagram
 from tui.status.stories.sequence import CLIENT, SequenceDiagram, SequenceRow
@@ -27,17 +27,19 @@ def _lane_name(name: str) -> NodeId:
     return CLIENT if name == values.CLIENT else NodeId(name)
 
 
-def _row(entry: StepMessage | StepNote) -> SequenceRow:
+def _row(entry: StepMessage | StepNote, width: int) -> SequenceRow:
     if isinstance(entry, StepNote):
         node = NodeId(entry.node)
         return SequenceRow(_NO_FACT, "note", node, node, (entry.text, "stored"), "good", "", ())
     fate = f" ({entry.fate})" if entry.fate in ("held", "dropped", "lost") else ""
+    # A label of this length fits either on its arrow or on one side of it.
+    shortest = fit(entry.kind, (width - 6) // 3)
     return SequenceRow(
         _NO_FACT,
         "reply" if entry.kind in RESPONSE_KINDS else "request",
         _lane_name(entry.sender),
         _lane_name(entry.receiver),
-        (entry.label + fate, entry.kind + fate, entry.kind),
+        (entry.label + fate, entry.kind + fate, entry.kind, shortest),
         _ROLES.get(entry.fate, "warn"),
         "",
         (),
@@ -67,7 +69,7 @@ def _lanes(
 
 def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> None:
     state, rule = steps.state, quorum_rule(scene.view, scene.quorums)
-    rows = [_row(entry) for entry in state.history]
+    rows = [_row(entry, box.width - 4) for entry in state.history]
     roles = {NodeId(name): role for name, role in state.roles.items()}
     lanes = _lanes(scene, rows, roles, box.width - 4)
     legend = [[("●", "warn"), (" in flight", "muted")], [("✕", "bad"), (" lost", "muted")]]

@@ -1,6 +1,6 @@
 """Recognizes reads that missed a write which this dashboard saw acknowledged, and explains them.
 
-The dashboard runs its operations one at a time, so every finished write precedes the next read. A
+Operations overlap in step mode and in links, so a write counts only if it ended before the read began. A
 value that the dashboard has never written or read can come from a later write of another client, so
 a read that returns such a value is never called stale.
 """
@@ -32,16 +32,19 @@ def annotate_operation(
     missed. `earlier` has the dashboard's previous operations, oldest first.
     """
     operation = replace(operation, fallbacks=_find_fallback_nodes(operation, view))
-    history = [other for other in earlier if other.key == operation.key]
-    writes = [i for i, other in enumerate(history) if (other.kind, other.outcome) == ("put", "ok")]
+    history = {i: other for i, other in enumerate(earlier) if other.key == operation.key}
+    puts = {
+        i: other for i, other in history.items() if other.kind == "put" and not other.increments
+    }
+    read_began = len(earlier) - operation.overlapped
+    writes = [i for i, put in puts.items() if put.outcome == "ok" and i < read_began]
     if operation.kind != "get" or operation.outcome not in ("ok", "absent") or not writes:
         return operation
-    write = history[writes[-1]]
-    older = {value for other in history[: writes[-1]] for value in _known_values(other)}
-    newer = {
-        v for other in history[writes[-1] :] if other.kind == "put" for v in _known_values(other)
-    }
-    if not {*operation.values} <= older - newer:
+    write_began, index = max((i - puts[i].overlapped, i) for i in writes)
+    write = puts[index]
+    older = {v for i, other in history.items() if i < write_began for v in _known_values(other)}
+    newer = {v for i, put in puts.items() if i >= write_began for v in _known_values(put)}
+    if not {*operation.values} <= older - newer - {*operation.open_writes}:
         return operation
     cause = _find_stale_cause(operation, write, view)
     if cause == "lost" and not operation.values and architecture_of(view) != "failover":
@@ -68,7 +71,12 @@ def _find_stale_cause(read: KeyOperation, write: KeyOperation, view: ClusterView
         return "lost"
     if architecture_of(view) != "masterless":
         return "other-master"
-    if read.fallbacks or write.fallbacks:
-        return "sloppy-quorum"
+    ring = node.ring if (node := view.nodes.get(read.node)) else None
+    if ring and not write.fallbacks and {*ring.members}.isdisjoint(write.replicas):
+        return "left-ring"
     rule = quorum_rule(view, Quorums(read.r, write.w))
+    # A read that finds no value also asks fallback nodes that its quorum doesn't need.
+    owners_suffice = rule and len(read.replicas) - len(read.fallbacks) >= rule.r
+    if write.fallbacks or (read.fallbacks and not owners_suffice):
+        return "sloppy-quorum"
     return "small-quorums" if rule and not rule.overlaps else "rings-differ"

@@ -73,3 +73,12 @@ def test_read_of_an_older_value_is_stale(steps, cause) -> None:
 )
 def test_other_reads_are_not_stale(steps) -> None:
     assert run(*steps).missed is None
+
+
+def test_concurrent_writes_do_not_make_a_read_stale() -> None:
+    old, new, read = run(OLD), run(NEW), run(("get", "old", "ok", (2,)))
+    view = view_at(QUIET)
+    assert annotate_operation(read, [old, new], view).missed
+    assert not annotate_operation(replace(read, overlapped=1), [old, new], view).missed
+    assert not annotate_operation(read, [old, replace(new, overlapped=1)], view).missed
+    assert not annotate_operation(replace(read, open_writes=("old",)), [old, new], view).missed
