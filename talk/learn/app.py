@@ -417,5 +417,5 @@ class TutorialApp(MasterlessApp):
     def _menu_frame(self, scene: Scene, width: int, height: int) -> Frame:
         has_cluster = is_drawable(scene.view)
         frame = dim_frame(home.paint(scene, width, height)) if has_cluster else Frame(width, height)
-        prompt = f"{'Continue' if self._can_resume() else 'Start'} lesson {self.menu.lesson.number}"
+        prompt = f"{'Continue' if self._can_resume() else 'Start'} {self.menu.lesson.label.lower()}"
         return self.menu.paint(frame, scene, prompt, "explore on your own")

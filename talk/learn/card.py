@@ -108,9 +108,9 @@ def paint_card(
     lesson, total = state.lesson, len(state.lesson.steps)
     position = f"Step {state.shown + 1} of {total}"
     dots = "●" * (state.shown + 1) + "○" * (total - state.shown - 1)
-    room = box.width - len(f"Lesson {lesson.number}") - text_width(state.step.title) - 12
+    room = box.width - len(lesson.label) - text_width(state.step.title) - 12
     status = first_fitting([f"{dots} {position}", position], room) or f"{state.shown + 1}/{total}"
-    inner = paint_popup_border(card, f"Lesson {lesson.number}", state.step.title, status)
+    inner = paint_popup_border(card, lesson.label, state.step.title, status if total > 1 else "")
     cap, instruction = next_key_prompt(state, activity, typed_text, selected)
     prompt_rows = len(wrap(instruction, max(1, inner.width - len(cap) - 3))) or 1
     roomy = inner.height >= _ROOMY_ROWS
@@ -140,7 +140,7 @@ def paint_card(
 def paint_popup_border(sheet: Frame, badge: str, title: str, status: str) -> Box:
     """Draw the border of a card or of the lesson list, and return the area for its content."""
     inner = paint_panel(sheet, Box(0, 0, sheet.width, sheet.height), "", border="accent")
-    sheet.right(sheet.width - 2, 0, f" {status} ", "accent")
+    sheet.right(sheet.width - 2, 0, status and f" {status} ", "accent")
     x = paint_badge(sheet, 2, 0, badge, "accent")
     room = sheet.width - x - text_width(status) - 6
     sheet.text(x, 0, f" {fit(title, room)} ", "title", bold=True)

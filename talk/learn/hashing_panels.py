@@ -22,6 +22,7 @@ from tui.status.state.coverage import common_ring
 WIDE_PANELS: Final = ("modulo", "scores", "ranking", "moves")
 """The panels that replace the cluster picture. `ranking` is `scores` with the winners marked."""
 _LABEL_WIDTH: Final = 11
+_BAND_ROWS: Final = 3
 Owners = Sequence[Sequence[NodeId]]
 """The replicas of each partition, in order of preference."""
 
@@ -62,11 +63,21 @@ def paint_hashing_panel(
         inner = paint_panel(sheet, Box(0, 0, *box[2:]), title, status=("one column = 1 partition",))
         sizes = len(members), max(len(members) + 1, len(ring.members))
         modulo = [[[NodeId(f"n{p % n + 1}")] for p in range(ring.partitions)] for n in sizes]
-        _paint_moves(sheet, scene, inner, "hash mod n", sizes, *modulo)
+        needed = 1 + _BAND_ROWS * len(_bands(ring.partitions, inner.width))
+        rows = needed if inner.height >= needed * (1 + (name == "moves")) else 1 + _BAND_ROWS
+        _paint_moves(sheet, scene, inner.split_top(rows)[0], "hash mod n", sizes, *modulo)
         if name == "moves":
-            lower = inner.split_top(5 + (inner.height > 10))[1]
-            _paint_moves(sheet, scene, lower, "highest score", sizes, before, after)
+            lower = inner.split_top(rows + min(2, max(0, inner.height - 2 * rows)))[1]
+            _paint_moves(
+                sheet, scene, lower.split_top(rows)[0], "highest score", sizes, before, after
+            )
     frame.paste(sheet, box.x, box.y)
+
+
+def _bands(partitions: int, width: int) -> list[slice]:
+    """Divide the partitions into runs that each fit on one line."""
+    columns = max(1, width - _LABEL_WIDTH)
+    return [slice(first, first + columns) for first in range(0, partitions, columns)]
 
 
 def _paint_moves(
@@ -81,14 +92,21 @@ def _paint_moves(
     needed = sum(name in joined for name in new)
     x = frame.text(box.x, box.y, f"{rule}: ", "title", bold=True)
     summary = f"{sum(moved)} of {len(moved)} move, {needed} of them to the new node"
+    if len(summary) > box.right - x:
+        summary = summary.replace(" of them", "")
     frame.text(x, box.y, fit(summary, box.right - x), "warn")
-    left, shown = box.x + _LABEL_WIDTH, max(0, box.width - _LABEL_WIDTH)
-    for y, size, names in zip((box.y + 1, box.y + 2), sizes, (old, new), strict=True):
-        frame.text(box.x, y, f"{size} nodes", "muted")
-        for x, name in enumerate(names[:shown], left):
-            frame.text(x, y, name[-1], f"owner{node_colour_index(scene.view, name)}")
-    frame.text(box.x, box.y + 3, "moved", "muted")
-    frame.text(left, box.y + 3, "".join("▲" if each else " " for each in moved[:shown]), "warn")
+    left, bands = box.x + _LABEL_WIDTH, _bands(len(moved), box.width)
+    if box.height <= _BAND_ROWS * len(bands):
+        bands = _bands(len(moved), box.width - len(" +99 more"))[:1]
+        frame.right(box.right, box.y + 3, f"+{sum(moved[bands[0].stop :])} more", "warn")
+    for index, band in enumerate(bands):
+        top = box.y + 1 + index * _BAND_ROWS
+        for y, size, names in zip((top, top + 1), sizes, (old, new), strict=True):
+            frame.text(box.x, y, f"{size} nodes", "muted")
+            for x, name in enumerate(names[band], left):
+                frame.text(x, y, name[-1], f"owner{node_colour_index(scene.view, name)}")
+        frame.text(box.x, top + 2, "moved", "muted")
+        frame.text(left, top + 2, "".join("▲" if each else " " for each in moved[band]), "warn")
 
 
 def _paint_scores(frame: Frame, ring: RingTable, key: str, before: Owners, after: Owners) -> None:

@@ -123,6 +123,12 @@ class Lesson(Struct, frozen=True):
     """The cues and claims, with one slide for each step."""
 
     @property
+    def label(self) -> str:
+        """The kind and the number, such as "Lesson 3" or "Challenge 11"."""
+        is_challenge = all(step.is_challenge for step in self.steps)
+        return f"{'Challenge' if is_challenge else 'Lesson'} {self.number}"
+
+    @property
     def progress_id(self) -> str:
         """The name under which progress in this lesson is saved.
 

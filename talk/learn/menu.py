@@ -37,6 +37,8 @@ class LessonMenu:
     def __init__(self, lessons: Sequence[Lesson], completed: CompletedLessons) -> None:
         self.lessons, self.completed = lessons, completed
         self.highlighted = 0
+        self._typed = 0
+        """The number that the latest run of digits selected, or 0 after any other input."""
         self.highlight_unfinished()
 
     @property
@@ -48,23 +50,27 @@ class LessonMenu:
         """Highlight the first unfinished lesson, searching from the index `start`."""
         indexes = [*range(start, len(self.lessons)), *range(start)]
         unfinished = (i for i in indexes if self.lessons[i].progress_id not in self.completed.names)
-        self.highlighted = next(unfinished, start % len(self.lessons))
+        self.highlighted, self._typed = next(unfinished, start % len(self.lessons)), 0
 
     def handle_action(self, action: Action) -> None:
+        typed, self._typed = self._typed, 0
         if action in ("next_node", "previous_node"):
             step = 1 if action == "next_node" else -1
             self.highlighted = (self.highlighted + step) % len(self.lessons)
-        elif (digit := DIGITS.get(action)) is not None and digit <= len(self.lessons):
-            self.highlighted = digit - 1
+        elif (digit := DIGITS.get(action)) is not None:
+            longer = 10 * typed + digit % 10
+            number = longer if 0 < longer <= len(self.lessons) else digit
+            if number <= len(self.lessons):
+                self.highlighted, self._typed = number - 1, number
 
     def handle_click(self, target: object) -> bool:
         if not isinstance(target, str) or not target.startswith(LESSON_TARGET):
             return False
-        self.highlighted = int(target.removeprefix(LESSON_TARGET))
+        self.highlighted, self._typed = int(target.removeprefix(LESSON_TARGET)), 0
         return True
 
     def paint_over_demo(self, frame: Frame, scene: Scene) -> Frame:
-        prompt = f"Start lesson {self.lesson.number}, which replaces this cluster"
+        prompt = f"Start {self.lesson.label.lower()}, which replaces this cluster"
         return self.paint(dim_frame(frame), scene, prompt, "close")
 
     def paint(self, frame: Frame, scene: Scene, prompt: str, escape_label: str) -> Frame:
@@ -111,6 +117,9 @@ def paint_menu(
     has_parts = 1 < part_width <= inner.width - title_width - terms_width
     title_x = inner.x + (part_width if has_parts else 0)
     terms_x = title_x + title_width
+    if terms_x + terms_width > inner.right:  # Show only the terms of the highlighted lesson.
+        terms_x = inner.right
+        sheet.text(inner.x, inner.bottom - 2, fit(lessons[selected].terms, inner.width), "muted")
     sheet.text(inner.x, y, "topic" if has_parts else "", "faint")
     sheet.text(title_x + 6, y, "lesson", "faint")
     sheet.text(terms_x, y, "you will learn" if terms_x + 14 <= inner.right else "", "faint")

@@ -131,7 +131,10 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
         found = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
         result = f"= {found}" if found else "was not found"
         cause = STALE_CAUSES[operation.missed.cause][0]
-        return f"Stale read: {key} {result}, because {cause}. {describe_missed_write(operation, limit)}"
+        value = truncate_label(operation.missed.value, limit)
+        writers, readers = ", ".join(operation.missed.replicas), ", ".join(operation.replicas)
+        nodes = f'Wrote "{value}" to {writers}; read from {readers}.'
+        return f"Stale read: {key} {result}, because {cause}. {nodes}"
     match operation.outcome:
         case "pending":
             return f"{'Writing' if writing else 'Reading'} {key} {via}…"

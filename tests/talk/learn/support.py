@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -132,7 +133,11 @@ class Reader:
         await self.until(lambda: not app.faults.busy)
         await self.until(lambda: app.steps.view or not app.keys.operations.busy)
         await self.until(
-            lambda: app.in_menu or "Step " in self.screen or app.state.selection.screen != "home"
+            lambda: (
+                app.in_menu
+                or re.search(r"Step |Challenge \d", self.screen)
+                or app.state.selection.screen != "home"
+            )
         )
         await self.until(lambda: app.in_menu or self.state.next_action != "wait")
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from talk.learn.menu import LessonMenu
+from talk.learn.menu import DIGITS, LessonMenu
 from talk.learn.progress import CompletedLessons
 from tests.talk.learn.support import short_lesson
 from tests.tui.headless import FakeHands, dashboard, see, see_cluster, see_text, shown
@@ -28,3 +28,12 @@ async def test_only_starting_a_lesson_stops_the_demo(tmp_path) -> None:
         await see(pilot, lambda: injector.done == ["stop"])
     assert app.switching
     assert menu.lesson is lessons[1]
+
+
+def test_digits_form_a_number_while_such_a_lesson_exists(tmp_path) -> None:
+    actions = {str(digit % 10): action for action, digit in DIGITS.items()}
+    for typed, number in {"12": 12, "10": 10, "0": 10, "19": 9, "123": 3, "211": 11}.items():
+        menu = LessonMenu([short_lesson()] * 15, CompletedLessons(tmp_path / "progress"))
+        for digit in typed:
+            menu.handle_action(actions[digit])
+        assert menu.highlighted + 1 == number

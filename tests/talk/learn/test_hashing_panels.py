@@ -1,0 +1,22 @@
+"""The picture of a join accounts for every partition that moves."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from talk.learn.hashing_panels import paint_hashing_panel
+from tests.tui.story import QUIET, view_at
+from tui.draw.frame import Frame
+from tui.draw.panel import Box
+from tui.scene import Scene
+
+
+@pytest.mark.parametrize("size", [(55, 12), (55, 20), (80, 11), (120, 18)])
+def test_marks_add_up_to_the_summaries(size: tuple[int, int]) -> None:
+    frame, view = Frame(*size), view_at(QUIET)
+    paint_hashing_panel(frame, Scene(view, view.at), Box(0, 0, *size), "moves", {"before": "4"})
+    text = "\n".join(frame.lines())
+    modulo, scores = map(int, re.findall(r": (\d+) of", text))
+    assert text.count("▲") + sum(map(int, re.findall(r"\+(\d+)", text))) == modulo + scores
