@@ -171,12 +171,23 @@ def _place_boxes_on_circle(
             return tuple(boxes)
     if height > 1:
         return None
-    # As a last resort, let each node leave the circle for a free place nearby.
-    boxes = []
-    for turn, distance in zip(angles, limits, strict=True):
-        near = find_free_box_near(
-            area, area.point(turn, distance), width, [*split_dividers(area), *boxes], gap=0
-        )
+    # As a last resort, let each node leave the circle for a free place nearby. In a small split
+    # cluster, a name that touches the band is better than a dot.
+    points = [area.point(turn, distance) for turn, distance in zip(angles, limits, strict=True)]
+    is_small_split = len(area.sides) > 1 and len(points) <= _TALL_NODES_MAX
+    areas = (
+        area._replace(radius=area.radius + n * DOTS_X) for n in range(3 if is_small_split else 1)
+    )
+    layouts = (_place_boxes_near(each, points, width, split_dividers(area)) for each in areas)
+    return next(filter(None, layouts), None)
+
+
+def _place_boxes_near(
+    area: LayoutArea, points: list[Point], width: int, walls: tuple[Box, ...]
+) -> tuple[Box, ...] | None:
+    boxes: list[Box] = []
+    for point in points:
+        near = find_free_box_near(area, point, width, [*walls, *boxes], gap=0)
         if near is None:
             return None
         boxes.append(near)

@@ -18,6 +18,8 @@ from tui.draw.frame import Button, Frame, Ink, StyledText, ink_index
 from tui.names import TAB_DIGITS, ScreenName
 from tui.view.text_width import clip, text_width
 
+INVERTED: Final = Ink("badge", "accent", bold=True)
+"""The style of a highlighted mark. A legend entry shows it by starting with the role `INVERTED.fg`."""
 _STATUS_MARGIN: Final = 5
 """Columns that a status needs beside its text: two spaces, a dash on each side and the corner."""
 
@@ -138,7 +140,11 @@ def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None
     x = box.x + 1
     for entry in entries:
         if x + sum(text_width(text) for text, _ in entry) + 2 < box.right - 1:
-            x = frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
+            start, x = x + 1, frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
+            if entry and entry[0][1] == INVERTED.fg:
+                frame.text(
+                    start, box.bottom - 1, entry[0][0], INVERTED.fg, bg=INVERTED.bg, bold=True
+                )
 
 
 def paint_badge(frame: Frame, x: int, y: int, text: str, role: str) -> int:

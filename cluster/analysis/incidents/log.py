@@ -46,6 +46,7 @@ from cluster.analysis.incidents.model import STAGES, Incident, IncidentStage, Mi
 from cluster.analysis.incidents.sides import sides_by_faults, sides_by_opinions
 from cluster.analysis.incidents.split_stages import with_conflict
 from cluster.analysis.incidents.stages import advance_stages
+from cluster.analysis.incidents.stranded import with_stranded
 from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
 from cluster.facts import (
     Fact,
@@ -59,6 +60,7 @@ from cluster.facts import (
     ProbeMissed,
     ProcessObserved,
     PulseReported,
+    RingChanged,
     SiblingsKept,
     SnapshotTaken,
     SuspicionConfirmed,
@@ -133,6 +135,8 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     incidents = log.incidents
     if type(payload) in _OPENING:
         incidents = _open_new_incidents(incidents, cluster, fact)
+    elif isinstance(payload, RingChanged):
+        incidents = with_stranded(incidents, log.lives, fact.node, payload.ring)
     open_ = [incident for incident in incidents if not incident.ended]
     if not open_:
         return IncidentLog(_keep_latest(incidents), cluster, log.looked)
@@ -559,7 +563,9 @@ class AffectedIncidents(NamedTuple):
             return True
         if incident.sides and (self.reports or not self.subjects.isdisjoint(incident.subjects)):
             return True
-        back = incident.stage("back")
+        back, rebuilt = incident.stage("back"), incident.stage("rebuilt")
+        if rebuilt.witness in self.subjects and rebuilt.open:
+            return True
         if back.open:  # After `UNNOTICED_US`, the stage ends as undetected.
             return self.before < back.began + UNNOTICED_US
         if self.views and incident.stage("one view").open:

@@ -148,6 +148,8 @@ class ObservedNode(Struct, frozen=True):
     """Whether the node belongs to an external system."""
     replica_counts: dict[NodeId, int] = {}
     """Number of replicas that each member has, or last had, in this node's ring."""
+    assignment: RingTable | None = None
+    """The node's ring, unless partitions have masters."""
 
 
 _UNKNOWN: Final = ObservedNode()
@@ -489,6 +491,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         pending_partitions=len(payload.receiving),
         ring=payload.ring.digest,
         table=payload.ring if payload.ring.led else None,
+        assignment=None if payload.ring.led else payload.ring,
         led_partitions=count_led_partitions(payload.ring) if payload.ring.led else {},
     )
 
@@ -528,7 +531,7 @@ def _apply_ring_change(node: ObservedNode, payload: RingChanged) -> ObservedNode
     node = replace(node, replica_counts=_updated_replica_counts(node, ring))
     node = replace(node, ring=ring.digest, ring_members=ring.members, pending_partitions=pending)
     if not ring.led:
-        return node
+        return replace(node, assignment=ring)
     successors = {**node.successors, **find_replacement_masters(node.table, ring)}
     return replace(
         node, table=ring, led_partitions=count_led_partitions(ring), successors=successors

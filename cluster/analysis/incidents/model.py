@@ -178,6 +178,8 @@ class Incident(Struct, frozen=True):
     """The keys whose concurrent versions became siblings when the sides merged."""
     merged_rooms: tuple[str, ...] = ()
     """The rooms that ran on several sides, and whose instances were merged."""
+    stranded: tuple[int, ...] = ()
+    """The subject's partitions that got new owners while all their replicas were down."""
 
     @property
     def subjects(self) -> tuple[NodeId, ...]:

@@ -106,7 +106,8 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
         update.begin_stage("suspected", max(since, update.incident.began), first)
     suspected = update["suspected"]
     dead = {n: o for n, o in accused.items() if o.state >= MemberState.DEAD}
-    if not dead:
+    # The other side of a split can have declared the member dead before it failed.
+    if len(dead) < len(accused) and not _current_failure_reports(update, dead):
         due = min((o.due for o in accused.values() if o.due), default=0)
         waiting = f"{update.subject} to respond; {format_names_with_verb(list(accused), 'suspects', 'suspect')} it"
         update.set_wait_reason("suspected", waiting, due, code="refutation", nodes=accused)
@@ -193,14 +194,20 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     if removed_in_epoch and not _keeps_its_role(update):
         first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
         update.end_stage("hints", removed_in_epoch[first].since, first)
-        update.begin_stage("rebuilt", removed_in_epoch[first].since, first)
+        update.begin_stage(
+            "rebuilt", max(removed_in_epoch[first].since, update.incident.began), first
+        )
     if not update["rebuilt"].open:
         return
     cluster = update.cluster
-    lagging = [n for n in update.views if n not in removed_in_epoch]
-    filling = [n for n in update.views if cluster.node(n).pending_partitions]
-    rings = {cluster.node(n).ring for n in update.views}
-    stale = [n for n in update.views if cluster.node(n).reported_at <= update["rebuilt"].began]
+    # In a split, only the side that removed the member rebuilds its replicas.
+    remover = update["rebuilt"].witness
+    opinions = cluster.node(remover).opinions if cluster.is_live(remover) else {}
+    side = [n for n in update.views if n not in opinions or opinions[n].state < MemberState.DEAD]
+    lagging = [n for n in side if n not in removed_in_epoch]
+    filling = [n for n in side if cluster.node(n).pending_partitions]
+    rings = {cluster.node(n).ring for n in side}
+    stale = [n for n in side if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
         update.set_wait_reason(
             "rebuilt",

@@ -149,7 +149,7 @@ class IncidentUpdate:
         for name in self.incident.subjects:
             reporter = name if self.incident.sides else self.fact.node
             lost += self.cluster.node(reporter).replica_counts.get(name, 0)
-        if not 0 < lost <= self.stages["rebuilt"].count:
+        if not 0 < lost <= self.stages["rebuilt"].count + len(self.incident.stranded):
             self.set_stage_count("rebuilt", self.stages["rebuilt"].count + 1)
 
     def wait_for_transfers(self, name: StageName, receivers: Collection[NodeId]) -> None:

@@ -89,3 +89,7 @@ def test_small_band_shows_every_single_unhealthy_partition() -> None:
         arcs = tuple(Arc("bad", "full", 2) if p == partition else Arc("band") for p in range(256))
         frame = draw_ring(RingGeometry(36, 11), arcs, "braille")
         assert "bad" in {ink_at(ink).fg for ink in set().union(*frame.inks)}
+
+
+def test_small_picture_of_a_split_names_every_node() -> None:
+    assert len(named_boxes(ClusterDiagram((nodes(2), nodes(3, 3)), ARCS), (34, 9))) == 5

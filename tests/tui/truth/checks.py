@@ -6,7 +6,7 @@ Each check yields a description of everything in one frame that is false.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
 from cluster.config import SECOND
@@ -22,11 +22,19 @@ from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.panels.claims import NO_WRITE_LOST, measure_claims
 from tui.screens.panels.cluster_picture import summarise
+from tui.screens.panels.forecast import upcoming_events
 from tui.screens.panels.members_table import hint_count, summarize_members
 from tui.screens.panels.ring_state import ring_state
-from tui.screens.panels.stages import displayed_incident, incident_stages, stage_count_texts
+from tui.screens.panels.stages import (
+    displayed_incident,
+    incident_stages,
+    recent_incident,
+    stage_count_texts,
+)
 from tui.screens.registry import paint_screen
 from tui.status.health.findings import assess_health
+from tui.status.health.verdict import brief_verdict
+from tui.view.format import NAME
 
 DETECTION_US: Final = 5 * SECOND
 """The time within which the nodes detect a fault, or its end."""
@@ -151,6 +159,49 @@ def stages(run: Run, scene: Scene) -> Faults:
         yield f"nothing is being copied, but Re-replicate waits for {rebuilt.waiting_on}"
 
 
+def stranded_data(run: Run, scene: Scene) -> Faults:
+    if run.world.config.architecture.kind != "masterless" or not run.truths[-1].running:
+        return
+    stranded, health = run.stranded_partitions(), assess_health(scene.view, scene.now)
+    if health.alarm("owners-removed") and not run.lasting_down():
+        yield "all nodes run, but the verdict says that data is on a removed node"
+    if not stranded:
+        return
+    if not any(alarm.code == "too-few-owners" for alarm in health.alarms):
+        yield f"the verdict omits that {len(stranded)} partitions have no replica"
+    if any(summarise(scene).arcs[partition].role != "bad" for partition in stranded):
+        yield "a partition without a replica isn't red"
+    if any("are rebuilt on" in each.what for each in upcoming_events(scene)):
+        yield "a rebuild is promised for partitions without a replica"
+    for stage in incident_stages(scene, displayed_incident(scene)):
+        if stage.name in ("rebuilt", "one view") and stage.ended:
+            yield f"{stage.name} is ticked, but {len(stranded)} partitions have no replica"
+
+
+def sides_of_a_split(run: Run, scene: Scene) -> Faults:
+    sides = run.lasting_split(DETECTION_US)
+    if not sides or run.world.config.architecture.kind != "masterless":
+        return
+    for each in upcoming_events(scene):
+        named = {*NAME.findall(each.what)}.intersection(run.world.hosts) - {*each.nodes}
+        if each.stage == "rebuilt" and not any(named <= side for side in sides):
+            yield f"the sides share no ring, but the forecast says: {each.what}"
+    alone = [name for side in sides if len(side) == 1 for name in side]
+    if len({ring_state(scene).states[name].glyph(scene.glyphs) for name in alone}) > 1:
+        yield f"{alone} are equally cut off, but have different symbols"
+    text = brief_verdict(scene.view, scene.now, 100).text
+    rejects = assess_health(scene.view, scene.now).line[0].subcode == "no-quorum"
+    if rejects and (omitted := run.truths[-1].running.keys() - {*NAME.findall(text)}):
+        yield f"the verdict omits {omitted}: {text}"
+
+
+def finished_incident(run: Run, scene: Scene) -> Faults:
+    incident, names = recent_incident(scene), run.truths[-1].running
+    is_cut = any(run.world.network.is_cut(one, other) for one in names for other in names)
+    if is_cut and incident is not None and incident.sides and incident.ended:
+        yield "a link is cut, but Recovery shows an earlier split as converged"
+
+
 def one_incident_per_split(run: Run, scene: Scene) -> Faults:
     if run.lasting_split(DETECTION_US):
         healthy = set.intersection(*({*truth.running} for truth in run.truths[-200:]))
@@ -241,15 +292,21 @@ def press(run: Run, scene: Scene, action: str, label: str) -> Faults:
 
 CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
     node_states, ring_health, replica_counts, hint_counts, stages, one_incident_per_split,
-    headline, no_write_lost, painted_figures, footer_keys,
+    stranded_data, sides_of_a_split, finished_incident, headline, no_write_lost, painted_figures, footer_keys,
 )  # fmt: skip
 
 
-def false_statements(run: Run, *, press_keys: bool = True) -> list[str]:
-    """Run a simulation, and return the first false statement of each kind."""
+def false_statements(
+    run: Run, *, press_keys: bool = True, script: Mapping[float, ManualFault] | None = None
+) -> list[str]:
+    """Run a simulation, and return the first false statement of each kind. `script` has the user's
+    commands, by the second at which they are given.
+    """
     found: dict[str, str] = {}
     for scene in run.scenes():
         for check in CHECKS:
             for text in check(run, scene) if press_keys or check is not footer_keys else ():
                 found.setdefault(re.sub(r"\d+", "", text)[:30], f"at {run.elapsed_s} s: {text}")
+        if script and run.elapsed_s in script:
+            run.simulation.act(script[run.elapsed_s])
     return list(found.values())

@@ -5,6 +5,7 @@ actual state for comparison.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import dropwhile
 from random import Random
 from typing import Final, NamedTuple, get_args
 
@@ -128,6 +129,20 @@ class Run:
     def lasting_down(self, span_us: int = REPORT_US) -> set[NodeId]:
         """Return the nodes that were down or paused for all of the last `span_us` microseconds."""
         return {*self.world.hosts}.difference(*(truth.running for truth in self.last(span_us)))
+
+    def stranded_partitions(self) -> set[int]:
+        """Return the partitions of which every original owner has been down since before the first
+        ring change, so that no running node can have their first writes.
+        """
+        truths = self.truths[FORMED_US // STEP_US - 1 :]
+        ring = next(iter(truths[0].running.values())).ring
+        later = list(
+            dropwhile(
+                lambda t: all(n.ring.digest == ring.digest for n in t.running.values()), truths
+            )
+        )
+        down = self.lasting_down().difference(*(truth.running for truth in later))
+        return {p for p, owners in enumerate(ring.owners) if down.issuperset(owners)}
 
     def has_stopped_a_node(self) -> bool:
         return any(truth.running.keys() != self.world.hosts.keys() for truth in self.truths)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import takewhile
+from typing import cast
 
 import pytest
 from msgspec.structs import replace
@@ -10,6 +11,7 @@ from msgspec.structs import replace
 from cluster.config import MS, SECOND, ArchitectureName
 from cluster.sim.faults import Episode
 from cluster.sim.interactive.commands import ManualFault, Setup
+from cluster.values.faults import FaultOrder
 from tests.tui.truth.checks import false_statements, node_states, press
 from tests.tui.truth.run import FAULTS_US, Run, setup_of
 from tui.fold.fold import fold
@@ -17,6 +19,7 @@ from tui.footer import footer_actions
 from tui.scene import Scene
 from tui.screens.panels.cluster_picture import summarise
 from tui.screens.panels.stages import incident_stages
+from tui.status.details.node_detail import node_sentence
 from tui.status.health.cluster_state import cluster_state
 from tui.status.health.findings import findings
 from tui.status.health.situation import FRESH_US
@@ -48,6 +51,28 @@ def test_frames_of_a_long_fault_are_true(
     architecture: ArchitectureName, nodes: int, episode: Episode
 ) -> None:
     assert not false_statements(run_of(architecture, nodes, episode), press_keys=False)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("replicas", "seconds", "commands"),
+    [
+        pytest.param(1, 20, {1: "kill n4"}, id="only-replica"),
+        pytest.param(2, 18, {1: "kill n4", 3: "kill n5", 15: "start n4"}, id="both-replicas"),
+        pytest.param(2, 22, {1: "kill n4", 12: "kill n5"}, id="rebuilt-in-time"),
+        pytest.param(3, 36, {1: "partition n1,n2", 8: "add", 13: "kill n4", 27: "partition n1,n3"}, id="kill-in-split"),
+        pytest.param(3, 14, {1: "partition n1,n2", 6: "reconnect", 12: "cut n1,>,n2"}, id="cut-after-split"),
+    ],
+)  # fmt: skip
+def test_frames_of_combined_faults_are_true(
+    replicas: int, seconds: int, commands: dict[float, str]
+) -> None:
+    run = Run(Setup(1, 5, "calm", seconds * SECOND, 0, answers_per_s=2, replicas=replicas))
+    words = {at: command.partition(" ") for at, command in commands.items()}
+    script = {
+        at: ManualFault(cast("FaultOrder", verb), rest) for at, (verb, _, rest) in words.items()
+    }
+    assert not false_statements(run, press_keys=False, script=script)
 
 
 def test_heal_key_heals_a_cut_that_the_dashboard_did_not_make() -> None:
@@ -116,3 +141,11 @@ def test_killed_master_of_one_side_needs_a_failover() -> None:
         scene = next(scene for scene in scenes if run.elapsed_s >= until_s)
     stages = incident_stages(scene, scene.view.incidents[-1])
     assert [stage.witness for stage in stages if stage.name == "promoted"] == ["n2"]
+
+
+@pytest.mark.slow
+@pytest.mark.wording
+def test_steady_light_load_is_never_called_unusual() -> None:
+    for scene in Run(Setup(1, 5, "calm", 25 * SECOND, 0, answers_per_s=5)).scenes():
+        for name in () if scene.view.audited_at else scene.view.nodes:  # An audit adds reads.
+            assert "usual load" not in node_sentence(scene.view, name, scene.now).text

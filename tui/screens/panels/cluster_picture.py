@@ -24,7 +24,7 @@ from tui.draw.cluster_drawing import (
 from tui.draw.frame import Frame, Ink, StyledText
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel
 from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, mark_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
@@ -317,8 +317,8 @@ def ring_segments(
         first = ring.members[owners[0]]
         segment = Segment(partition / ring.partitions, marks.get(first, ""))
         if move is not None and partition in move.new_first:
-            segment = segment._replace(ink=Ink("accent", bold=True))
-            note = [(segment.mark, "accent"), (" new first replica", "muted")]
+            segment = segment._replace(ink=INVERTED)
+            note = [(segment.mark, INVERTED.fg), (" = new first replica", "muted")]
         elif move is None and first == selected:
             segment = segment._replace(ink=SELECTED_MARK)
         note = note or [
@@ -393,8 +393,8 @@ def health_legend_entries(
             (f"{few} up", f"have {few} up"),
         ]
         if health.divided:
-            texts[0] = ("on one side", "have all replicas on one side")
-            texts[1] = ("divided", "are divided, with a quorum on one side")
+            texts[0] = ("on one side", "are stored on one side only")
+            texts[1] = ("divided", "are divided: another side stores them too")
             texts[2] = ("no quorum", "have a quorum on no side")
     return tuple(
         LegendEntry(
@@ -463,7 +463,7 @@ def ring_conflict_legend(scene: Scene) -> list[StyledText]:
         rest = [n for side in sides for n in side.nodes if n not in names]
         if names and rest:
             return [[(f"seen by {listed(names, 3)}", "warn")]] + [
-                [(f"select {rest[0]} for the other", "muted")]
+                [(f"select {rest[0]} for its ring", "muted")]
             ] * scene.takes_keys
     verb = "uses" if other == 1 else "use"
     return [[(f"{other} of {len(tables)} nodes {verb} another ring", "warn")]] if other else []

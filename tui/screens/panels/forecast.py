@@ -17,13 +17,13 @@ from cluster.values.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import Agreement, agreement, is_live
-from tui.status.state.coverage import common_ring, gone, refuses_writes
+from tui.status.state.coverage import common_ring, gone, refuses_writes, side_ring
 from tui.status.state.masters import architecture_of
-from tui.status.state.placement import owned_partitions
+from tui.status.state.placement import owned_partitions, partitions_by_node, stranded_partitions
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, joined, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief, NodeView
 
@@ -145,7 +145,10 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
         verb = "copies" if len(nodes) == 1 else "copy"
         unit = "more partition" if len(nodes) == 1 else "more replica"
         count = counted(sum(node.filling for node in nodes), unit)
-        event = f"{joined([node.name for node in nodes])} {verb} {count}{f': {reason}' if reason else ''}"
+        names = [node.name for node in nodes]
+        event = f"{joined(names)} {verb} {count}"
+        if reason and not refused:
+            event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {count}"
         due.append(
             (now + _UNSCHEDULED_US, Forecast(WRITABLE, event))
             if refused
@@ -304,11 +307,12 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[i
         dead = {n: b.since for n, b in beliefs.items() if b.state is MemberState.DEAD}
         if not dead or (name in membership.suspicions and not membership.network_groups):
             continue  # A node that is running and reachable will refute its death.
-        since = min(dead.values())
-        side = _side_of(membership, tuple(dead))
-        if not any(_sees_majority(scene, membership, observer) for observer in dead):
+        remover = next((n for n in dead if _sees_majority(scene, membership, n)), None)
+        if remover is None:
             half_gone = True
             continue
+        side = next((s for s in membership.network_groups if remover in s), tuple(dead))
+        since = min(dead[n] for n in side if n in dead)
         copies = _count_replicas_to_rebuild(scene, name, side)
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
@@ -427,6 +431,23 @@ def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeI
     return len(owned_partitions(scene.view, ring, membership).get(name, ()))
 
 
+def _count_without_source(
+    scene: Scene, membership: Agreement, names: list[NodeId], side: tuple[NodeId, ...]
+) -> int:
+    """Count the partitions of the nodes `names` that have no replica to copy from. In a split, the
+    replica must be on `side`.
+    """
+    view = scene.view
+    ring = side_ring(view.nodes, side if membership.network_groups else (*view.nodes,), scene.now)
+    owned = partitions_by_node(ring) if ring is not None else {}
+    sources = (
+        side if membership.network_groups else owned.keys() - {*names, *gone(view, membership)}
+    )
+    partitions = {p for name in names for p in owned.get(name, ())}
+    stranded = {p for each in stranded_partitions(view, membership).values() for p in each}
+    return len(partitions.difference(*(owned[n] - stranded for n in sources if n in owned)))
+
+
 def _removal_forecast(
     scene: Scene,
     membership: Agreement,
@@ -440,7 +461,11 @@ def _removal_forecast(
     count = sum(item.copies for item in removals)
     replicas, one = counted(count, "replica"), len(removals) == 1
     event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
-    if membership.network_groups:
+    if lost := _count_without_source(scene, membership, names, dead_nodes):
+        partitions = counted(lost, "partition")
+        short = f"{event}; {partitions} can't be rebuilt"
+        event = f"{event}, but {partitions} can't be rebuilt, because no replica is reachable"
+    elif membership.network_groups:
         event = short = f"{event} of {joined(dead_nodes)}"
         if count:
             event = f"{joined(dead_nodes)} take over the {replicas} of {joined(names)}"

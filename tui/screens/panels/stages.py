@@ -19,6 +19,7 @@ from cluster.analysis.incidents.model import (
     IncidentStage,
     StageName,
 )
+from cluster.values.faults import FAULTS
 from cluster.values.members import NodeId
 from cluster.values.snapshot import ReportedFigure
 from tui.glyphs import SETS
@@ -29,6 +30,7 @@ from tui.status.health.incidents import found_silent, reopen_if_diverged
 from tui.status.state.agreement import DEAD, REMOVED, agreement
 from tui.status.state.coverage import gone
 from tui.status.state.masters import architecture_of
+from tui.status.state.placement import stranded_partitions
 from tui.status.state.system import engine_info, has_suspect_state, traits_of
 from tui.status.text.external_systems import with_operator_advice
 from tui.view.format import counted, duration, joined
@@ -166,7 +168,17 @@ def recent_incident(scene: Scene) -> Incident | None:
     incident = None if is_total_outage(scene) else displayed_incident(scene)
     if incident is None or (incident.ended and scene.now - incident.ended >= RECENT_US):
         return None
-    return incident
+    return unless_superseded(scene, incident)
+
+
+def unless_superseded(scene: Scene, incident: Incident | None) -> Incident | None:
+    """Return the incident, or None if it is over and a later fault is active. The finished stages
+    would seem to describe that fault.
+    """
+    if incident is None or not incident.ended or not incident.stage("back").settled:
+        return incident
+    faults = (f for f in scene.view.casebook.lives.faults if FAULTS[f.kind].affects_network)
+    return None if any(fault.at > incident.began for fault in faults) else incident
 
 
 def incident_stage_names(scene: Scene, incident: Incident | None) -> tuple[StageName, ...]:
@@ -216,10 +228,14 @@ def incident_stages(scene: Scene, incident: Incident | None) -> list[IncidentSta
     corrected: dict[StageName, IncidentStage] = {}
     if _lacks_spare_node(scene, incident):
         corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on="too few nodes")
+    if incident.stranded and incident.stage("rebuilt").ended:
+        reason = f"{len(incident.stranded)} missing"
+        corrected["rebuilt"] = IncidentStage("rebuilt", skipped=True, waiting_on=reason)
     # An election and the stages that an adapter measures are not a part of the incident record.
     measured = [r.stages for r in scene.view.observed.recoveries if r.subject == incident.subject]
     if incident.stage("one view").ended and (
         any(stage.open for stage in stages)
+        or stranded_partitions(scene.view, agreement(scene.view, scene.now))
         or any(stage.state == "running" for each in measured for stage in each)
     ):
         corrected["one view"] = IncidentStage("one view")

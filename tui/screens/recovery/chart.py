@@ -187,7 +187,7 @@ def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[
 
 def _milestone_text(stage: IncidentStage, incident: Incident) -> str:
     missed, confirmed = incident.milestone("missed probe"), incident.milestone("confirmed")
-    if stage.name == "silent" and missed.at:
+    if stage.name == "silent" and 0 < missed.at <= stage.ended:
         return f"probe missed at {duration(missed.at - incident.began)}"
     if stage.name == "suspected" and confirmed.count:
         return f"confirmed by {confirmed.count}"
@@ -310,9 +310,10 @@ def paint_chart(
             )
             _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
         else:
-            # In a split, each node has its own timeout, so the time of gossip is no bound.
+            # In a split, each node has its own timeout, so the time of gossip is no bound. The
+            # probe period isn't one either, because the next probes can all stay on their own side.
             is_split = incident.sides or split_side_note(scene, incident, incident.stage("dead"))
-            limit = 0 if is_split and stage.name == "dead" else limit
+            limit = 0 if is_split and stage.name in ("silent", "dead") else limit
             _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
             if not ended_before_first_poll(scene, incident, stage):
                 _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)

@@ -57,7 +57,7 @@ from tui.status.details.next_steps import required_action_texts
 from tui.status.state.agreement import agreement
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import has_suspect_state
-from tui.status.text.incident_summary import outage_and_recovery
+from tui.status.text.incident_summary import outage_and_recovery, stranded_text
 from tui.view.format import capitalized, duration
 from tui.view.text_width import center, text_width
 
@@ -193,7 +193,7 @@ def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
             return [f"{fault_label(scene, incident)} · {both}", both, brief, f"{mark} recovered"]
     else:
         verb = "replaced" if incident.stage("rebuilt").count else "removed"
-        result = f"{verb if incident.removed else 'ended'} after {took}"
+        result = stranded_text(incident) or f"{verb if incident.removed else 'ended'} after {took}"
     return [f"{fault_label(scene, incident)} · {result}", result]
 
 

@@ -33,6 +33,7 @@ from tui.screens.panels.stages import (
     incident_stages,
     stage_explanation,
     stage_titles,
+    unless_superseded,
 )
 from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.chart import clauses_that_fit, paint_chart, stage_note
@@ -76,7 +77,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         _paint_compact_layout(frame, scene, body, incident, stages)
         return frame
     strip, rest = body.split_top(4 + max(1, min(len(upcoming_events(scene)), body.height - 25)))
-    paint_incident_panel(frame, scene, strip, incident, tab=None)
+    paint_incident_panel(frame, scene, strip, unless_superseded(scene, incident), tab=None)
     chart_rows = 3 + len(stages) + (COST_ROWS if incident is not None else 0)
     is_large = body.width >= PICTURE_WIDTH and body.height >= PICTURE_BODY_ROWS
     if is_large and sides_with_rings(scene):

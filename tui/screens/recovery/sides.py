@@ -11,6 +11,7 @@ from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.health.rooms import check_rooms
+from tui.status.state.agreement import agreement
 from tui.status.state.masters import architecture_of
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.sides import Service, Side, network_sides
@@ -27,7 +28,9 @@ def _side_clauses(scene: Scene, side: Side) -> tuple[str, str, str]:
     service = "accepts writes" if side.service == "writes" else "rejects writes"
     if architecture_of(scene.view) != "masterless" or side.ring is None:
         return f"master {side.master}" if side.master else "no master", service, ""
-    return f"ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
+    others = {*agreement(scene.view, scene.now).observers} - {*side.nodes}
+    age = "new" if others.isdisjoint(side.ring.members) else "old"
+    return f"{age} ring of {len(side.ring.members)}", service, counted(side.hints, "hint")
 
 
 def _side_summary(scene: Scene) -> list[str]:
@@ -57,7 +60,7 @@ def side_lines(scene: Scene, side: Side) -> list[Line]:
         return [([title], "title"), served]
     owned = partitions_by_node(side.ring)
     stored = len({p for name in side.nodes for p in owned.get(name, ())})
-    titles = [f"{title} nodes, with {stored} of {side.ring.partitions} partitions here", title]
+    titles = [f"{title} nodes, {stored} of {side.ring.partitions} partitions here", title]
     held = [f"  holds {hints} for the other side", f"  holds {hints}"]
     return [(titles, "title"), served, (held, "warn" if side.hints else "muted")]
 

@@ -30,6 +30,8 @@ USUAL_LEAST: Final = 8
 """The number of earlier samples needed for a usual value."""
 _SHORT_MAX: Final = 66
 BUSIER: Final = 1.4
+NOISE_FACTOR: Final = 4
+"""Standard deviations by which a load must rise. Random arrivals vary by their rate's square root."""
 SLOWER: Final = 2.0
 SLOW_LEAST_US: Final = 8_000
 """A p99 below this many microseconds is never reported as slow."""
@@ -183,7 +185,10 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
         oldest = min(hint.oldest_at for hint in node.hints)
         parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
     load, p99 = metric_trend(node, now, operations_per_second), metric_trend(node, now, slowest_ms)
-    if load.ratio_to_usual >= BUSIER and load.now >= 1:
+    if (
+        load.ratio_to_usual >= BUSIER
+        and load.now - load.usual >= NOISE_FACTOR * max(1, load.usual) ** 0.5
+    ):
         parts.append(f"has {load.ratio_to_usual:.1f}× its usual load")
     if p99.ratio_to_usual >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
         parts.append(f"has a p99 of {p99.now:.0f} ms (usually {p99.usual:.0f} ms)")

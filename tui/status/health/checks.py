@@ -33,9 +33,10 @@ from tui.status.state.coverage import (
 from tui.status.state.legacy_findings import upgrade
 from tui.status.state.masters import architecture_of, leaders
 from tui.status.state.observed import is_adapter_detached, percent, ring_availability, ring_title
+from tui.status.state.placement import stranded_partitions
 from tui.status.state.system import engine_info, is_launched, traits_of
 from tui.status.text.external_systems import unconnected_nodes_text
-from tui.view.format import joined
+from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView, NodeView
 
 UNHEALTHY_STATES: Final = frozenset(
@@ -394,7 +395,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     copying = not membership.network_groups and any(nodes[name].filling_partitions for name in up)
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
-        return None
+        return _stranded_alarm(view, membership)
     text = f"{_format_key_share(unreadable, ring.partitions)} cannot be read"
     if unreadable == ring.partitions:
         text = "No key can be read"
@@ -405,6 +406,16 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
             "owners-cannot-copy", text
         )  # The alarm about writes reports the cause.
     return _too_few_owners_alarm("owners-copying", text, "too many replicas are being transferred")
+
+
+def _stranded_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
+    if not (stranded := stranded_partitions(view, membership)):
+        return None
+    names = sorted(stranded, key=natural_order)
+    count = counted(len({p for each in stranded.values() for p in each}), "partition")
+    impact = f"Earlier writes to {count} cannot be read"
+    cause = f"only {with_verb(names, 'has', 'have')} them"
+    return Finding("too-few-owners", impact, cause, tuple(names), subcode="owners-removed")
 
 
 def _too_few_owners_alarm(subcode: str, impact: str, cause: str = "") -> Finding:

@@ -325,7 +325,7 @@ def describe_network_split(
         return [sides]
     statements = present(describe_one_way_cuts(view), sides)
     if quorum:
-        able = [g for g in groups if len(g) >= quorum]
+        able = [name for group in groups if len(group) >= quorum for name in group]
         unable = [name for group in groups if len(group) < quorum for name in group]
         if not unable:
             subject = "Both sides" if len(groups) == 2 else "All sides"
@@ -334,12 +334,18 @@ def describe_network_split(
         else:
             operations = "reads and writes" if reads == quorum else "writes"
             short = f"{with_verb(unable, 'rejects', 'reject')} {operations}"
-            rest = f"; {with_verb(able[0], 'is', 'are', 8)} available" if able else ""
+            rest = f"; {with_verb(able, 'is', 'are', 8)} available" if able else ""
             detail = f"whose default quorum is {quorum}{rest}"
-            statements.insert(
-                0,
-                statement("split-service", short, subcode="no-quorum", nodes=unable, detail=detail),
+            brief = f"but {with_verb(able, 'does', 'do')} not" if able else ""
+            service = statement(
+                "split-service",
+                short,
+                subcode="no-quorum",
+                nodes=unable,
+                detail=detail,
+                short_detail=brief,
             )
+            statements.insert(0, service)
     return [*statements, statement("no-arbiter", "No node acts as master")]
 
 

@@ -615,8 +615,8 @@ def _describe_full_replication(ring: RingTable) -> Finding:
         return statement("replicas-available", text, short, subcode="no-replica", nodes=alone)
     most = sizes[-1]
     if ring.led:
-        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else f"{most} of {most}"
-        return statement("replicas-available", f"Every key is stored on {count} nodes")
+        count = f"{sizes[0]} to {most}" if len(sizes) > 1 else most
+        return statement("replicas-available", f"Every key is replicated on {count} nodes")
     short = f"Every key has {_NUMBER_WORDS.get(most, most)} replicas"
     return statement("replicas-available", f"Every key has {most} of {most} replicas", short)
 

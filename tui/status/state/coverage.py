@@ -421,7 +421,8 @@ def _state_despite_stale_opinions(node: NodeView, membership: Agreement) -> Stat
         return "alive"
     # The node is not dead while some peers can still reach it.
     partly_reachable = column.majority.state > MemberState.SUSPECT and not column.agreed
-    return "suspect" if partly_reachable else None
+    is_alone = (node.name,) in membership.network_groups
+    return "suspect" if partly_reachable and not is_alone else None
 
 
 def is_rejoining(node: NodeView, membership: Agreement) -> bool:

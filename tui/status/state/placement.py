@@ -8,8 +8,9 @@ from enum import IntEnum
 from itertools import groupby
 from typing import Final, NamedTuple
 
+from cluster.analysis.incidents.stranded import still_stranded
 from cluster.store.ring import Ring, key_hash, partition_of
-from cluster.values.members import NodeId
+from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import RingTable
 from tui.status.state.agreement import Agreement
 from tui.status.state.coverage import serves, serving_members_by_side, side_ring, side_with_most
@@ -50,6 +51,19 @@ def write_and_read_quorums(view: ClusterView) -> tuple[int, int]:
     return next((pair for pair in reported if pair[0]), (0, 0))
 
 
+def stranded_partitions(view: ClusterView, membership: Agreement) -> dict[NodeId, frozenset[int]]:
+    """Return the partitions whose new owners started empty, by the failed node that has their data.
+    A node that an operator has forgotten is omitted.
+    """
+    return {
+        incident.subject: partitions
+        for incident in view.incidents
+        if incident.stranded
+        and membership.state(incident.subject) not in (None, MemberState.LEFT)
+        and (partitions := still_stranded(incident, view.incidents))
+    }
+
+
 def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> RingHealth:
     """Rate the health of every partition by its available replicas, following the rules of
     `tui.status.state.coverage`. A partition that a split divides is never fully healthy, even if
@@ -60,17 +74,24 @@ def ring_health(view: ClusterView, ring: RingTable, membership: Agreement) -> Ri
         groups = serving_members_by_side(ring, view.nodes, membership)
     else:
         groups = (frozenset(index for index, node in nodes if serves(node, membership)),)
-    return _rate_partitions(view, ring, groups, _divided_partitions(view, ring, membership))
+    stranded = frozenset(p for each in stranded_partitions(view, membership).values() for p in each)
+    return _rate_partitions(
+        view, ring, groups, _divided_partitions(view, ring, membership), stranded
+    )
 
 
 def side_health(view: ClusterView, ring: RingTable, side: tuple[NodeId, ...]) -> RingHealth:
     """Rate every partition by the replicas that one side of a split can reach."""
     reachable = frozenset(index for index, name in enumerate(ring.members) if name in side)
-    return _rate_partitions(view, ring, (reachable,), frozenset())
+    return _rate_partitions(view, ring, (reachable,), frozenset(), frozenset())
 
 
 def _rate_partitions(
-    view: ClusterView, ring: RingTable, groups: tuple[frozenset[int], ...], divided: frozenset[int]
+    view: ClusterView,
+    ring: RingTable,
+    groups: tuple[frozenset[int], ...],
+    divided: frozenset[int],
+    stranded: frozenset[int],
 ) -> RingHealth:
     """Rate the partitions. Each of `groups` has the indexes of members that reach each other."""
     nodes = [(i, view.nodes[name]) for i, name in enumerate(ring.members) if name in view.nodes]
@@ -85,10 +106,12 @@ def _rate_partitions(
             up = sum(owner in side for owner in complete)
             available = bool(owners) and owners[0] in side if ring.led else up >= quorum
             missing = Health.DEGRADED if up < len(owners) or partition in divided else Health.FULL
-            partitions.append(missing if available else Health.CRITICAL)
+            partitions.append(
+                missing if available and partition not in stranded else Health.CRITICAL
+            )
         return RingHealth(tuple(partitions), quorum, len(divided))
 
-    return _HEALTH.get(ring, (groups, filling, quorum, divided), compute_health)
+    return _HEALTH.get(ring, (groups, filling, quorum, divided, stranded), compute_health)
 
 
 def _divided_partitions(

@@ -216,6 +216,7 @@ class _OperationRowBuilder:
 
     def build_rows(self) -> Iterator[SequenceRow]:
         decided, working = False, set(self._workers)
+        replicating = {a.sent.node for a in self._story.arrows if a.kind == "replicawrite"}
         for step in self._story.steps:
             fact = step.fact
             match fact.payload:
@@ -229,6 +230,8 @@ class _OperationRowBuilder:
                     if fact.node == self._coordinator:
                         decided = True
                         yield from self._untraced_replicas(fact, result)
+                        yield self._outcome_row(fact, result)
+                    elif fact.node in replicating:  # An attempt whose result was lost or late.
                         yield self._outcome_row(fact, result)
                     elif not decided and result.replicas:
                         yield self._untraced_note_row(fact, result)
@@ -358,7 +361,7 @@ class _OperationRowBuilder:
             f"{fact.node} reports that {joined(result.replicas)} confirmed the {result.kind}.",
             f"The messages of {self._coordinator} are missing, because nodes trace only a sample.",
         )
-        labels = ("replication not traced", "not traced")
+        labels = (f"{self._coordinator}'s messages not traced", "not traced")
         return _annotation_row(fact, "note", labels, "muted", "Sampling", *text)
 
     def _response_row(self, fact: Fact, result: OperationFinished) -> SequenceRow:

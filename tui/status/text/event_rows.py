@@ -102,6 +102,11 @@ _OWN_ACTIONS: Final = {
     "fault.end.pause": "You resumed {}",
 }
 _ACCUSATIONS: Final = ("probe", "suspect", "confirmed", "dead")
+_UNDONE_KINDS: Final[dict[str, tuple[str, ...]]] = {
+    **dict.fromkeys(("alive", "rejoined"), _ACCUSATIONS),
+    **dict.fromkeys(("dead", "removed"), ("alive", "rejoined")),
+}
+"""The kinds of row that a line ends, so that the last row about a node shows its latest state."""
 _NUMBER_WORDS: Final = {3: "three", 4: "four", 5: "five", 6: "six", 7: "seven", 8: "eight"}
 _IMPORTANT: Final = frozenset(
     {
@@ -153,9 +158,8 @@ def _merge_reporters(lines: Iterable[EventLine]) -> list[list[EventLine]]:
             if line.kind.startswith("fault."):
                 growing.clear()
             continue
-        if line.kind in ("alive", "rejoined"):
-            for kind in _ACCUSATIONS:
-                growing.pop((kind, line.subject, 0), None)
+        for kind in _UNDONE_KINDS.get(line.kind, ()):
+            growing.pop((kind, line.subject, 0), None)
         key = (line.kind, line.subject if summary.per_subject else "", line.amount)
         if line.kind == "ring":  # A row must not include a change that followed a later row.
             growing = {k: g for k, g in growing.items() if k[0] != "ring" or k == key}
@@ -178,6 +182,8 @@ def _merge_subjects(groups: list[list[EventLine]]) -> list[list[EventLine]]:
         first = group[0]
         if first.kind.startswith("fault."):
             growing.clear()
+        if first.kind in ("dead", "removed"):
+            growing = {k: g for k, g in growing.items() if k[0] not in _UNDONE_KINDS[first.kind]}
         key = (first.kind, first.amount, frozenset(line.node for line in group))
         earlier = growing.get(key)
         if (

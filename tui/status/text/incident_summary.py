@@ -91,6 +91,13 @@ def format_stage_count(stage: IncidentStage) -> str:
     return f"{stage.count:,} {_COUNT_LABELS[stage.name][stage.count != 1]}"
 
 
+def stranded_text(incident: Incident) -> str:
+    """Describe the partitions that had no replica to copy from, or return an empty string."""
+    return (
+        f"{counted(len(incident.stranded), 'partition')} not rebuilt" if incident.stranded else ""
+    )
+
+
 def detection_time_us(incident: Incident) -> int:
     """Return the microseconds from a failure until all peers marked the node as dead, or 0 if they
     never did.
@@ -123,6 +130,7 @@ def summary(incident: Incident, now: int) -> str:
         parts.append(f"declared dead after {duration(declared)}")
     if not incident.returned and not incident.interrupted:
         parts.append(format_stage_count(incident.stage("rebuilt")))
+        parts.append(stranded_text(incident))
         parts.append(f"removed from the ring after {total}")
     elif incident.interrupted:
         parts.append(f"rejoined and failed again after {total}")

@@ -289,6 +289,21 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     assert sum("not traced" in row.labels for row in rows) == notes
 
 
+def test_coordinator_whose_result_is_lost_still_shows_its_quorum() -> None:
+    world = World(5, seed=3)
+    world.run(6)
+    owners = world.owners(KEY)
+    entry = next(name for name in world.hosts if name not in owners)
+    world.cut(owners[0], entry)
+    world.call(entry, PutRequest(KEY, b"red"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    stories = operations(TraceIndex(view.trace), world.now)
+    rows = [row for story in stories for row in sequence_diagram_of(story, view).rows]
+    results = [row for row in rows if isinstance(row.fact.payload, OperationFinished)]
+    assert {row.shape for row in results if row.fact.node == owners[0]} == {"decision"}
+
+
 @pytest.mark.parametrize("entry", ["n1", "n2", "n3"])
 def test_a_write_under_primary_is_traced_to_the_worker_and_back(entry: str) -> None:
     chosen = replace(DEMO.architecture, kind="primary", founders=("n1", "n2", "n3", "n4"))

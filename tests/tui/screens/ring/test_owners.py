@@ -107,9 +107,7 @@ def test_join_highlights_the_moved_partitions_for_a_while() -> None:
     assert f"{sum(moved)} of 192 replicas moved" in text
     changes = [sum((i in new) - (i in old) for old, new in pairs) for i in range(6)]
     assert sorted(map(int, re.findall(r"[+-]\d+", text))) == sorted(changes)
-    assert [role == "accent" for _, role in marks(frame)] == [
-        old[0] != new[0] for old, new in pairs
-    ]
+    assert [role == "badge" for _, role in marks(frame)] == [old[0] != new[0] for old, new in pairs]
     roles = band_roles(frame)
     assert roles["accent"] / roles.total() == pytest.approx(sum(map(bool, moved)) / 64, abs=0.05)
     assert "accent" not in band_roles(panel(replace(scene, now=QUIET + 9 * SECOND)))

@@ -39,6 +39,13 @@ def test_the_last_row_about_the_ring_has_its_final_size() -> None:
     assert merge_lines(lines, NODES)[-1].lines[0].amount == 5
 
 
+@pytest.mark.parametrize("earlier", ["n3", "n4"])
+def test_return_follows_a_removal_by_outdated_gossip(earlier: str) -> None:
+    changes = [("alive", earlier), ("removed", "n3"), ("alive", "n3")]
+    lines = [line(at, "n1", *change) for at, change in enumerate(changes)]
+    assert merge_lines(lines, NODES)[-1].kind == "alive"
+
+
 def test_hints_that_nodes_exchange_take_one_row() -> None:
     pairs = [("n3", "n4"), ("n4", "n5"), ("n5", "n3")]
     assert sizes(*(line(0, node, "hints.delivered", target) for node, target in pairs)) == [3]
