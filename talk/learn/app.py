@@ -376,7 +376,7 @@ class TutorialApp(MasterlessApp):
         if self.session is None or self._is_starting():
             lesson = self._requested or (self.session and self.session.state.lesson)
             message = (
-                f"Starting a cluster for lesson {lesson.number}: {lesson.title}" if lesson else ""
+                f"Starting a cluster for {lesson.label.lower()}: {lesson.title}" if lesson else ""
             )
             need = lesson.deck.cluster_spec(0) if lesson else None
             blank = replace(scene, view=ClusterView())

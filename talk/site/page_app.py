@@ -54,7 +54,7 @@ def describe_lesson_list(status: PageStatus, menu: LessonMenu) -> PageStatus:
     """Return `status` with the text and the button for the highlighted lesson."""
     lesson, label = menu.lesson, "Open this lesson."
     texts = (
-        f"Lesson {lesson.number} of {len(menu.lessons)}: {lesson.title}",
+        f"{lesson.label} of {len(menu.lessons)}: {lesson.title}",
         "Completed. " * (lesson.progress_id in menu.completed.names)
         + "The up and down arrows choose a lesson.",
     )

@@ -81,12 +81,12 @@ VERDICTS = {
     "split from the start": "The cluster is split: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
     "two sides": "The cluster has been split for 9.8 s: b@127.0.0.1 c@127.0.0.1 | a@127.0.0.1, although every node responds to polls.",
     "long names": f"The cluster has been split for 4.8 s: {' | '.join(LONG_NAMES)}, although every node responds to polls.",
-    "master dead": "50% of the slots have no reachable node. m1 is silent; its peers declared it dead.",
+    "master dead": "50% of the slots lack a reachable node. m1 is silent; its peers declared it dead.",
     "replica promoted": "m1 is silent; its peers declared it dead. s1 took over its slots. Every key is stored on a single node.",
     "back as a replica": "50% of the slots have 1 of 2 nodes. m1 is back as a replica of s1. Waiting for m1 to sync with its master.",
     "restarted": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 is back as a master.",
     "young replica": "Healthy: 3 nodes serve reads and writes, and any one can fail. m1 started 4 s ago, now a replica of s1.",
-    "alive but refusing": "50% of the slots have no reachable node. m1 refuses connections. 2 of 2 peers consider it alive again.",
+    "alive but refusing": "50% of the slots lack a reachable node. m1 refuses connections. 2 of 2 peers consider it alive again.",
 }
 
 

@@ -412,7 +412,9 @@ def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[lis
     if health.divided:
         count, symbol, word, role = health.divided, glyphs.suspect, "divided", "warn"
     elif critical:
-        word = "unavailable" if ring.led else "below quorum"
+        # Redis can reject queries for all slots when some lack a master.
+        led_word = "lack a master" if ring.slots else "unavailable"
+        word = led_word if ring.led else "below quorum"
         count, symbol, role = critical, glyphs.dead, "bad"
     elif degraded:
         count, symbol, word, role = degraded, glyphs.suspect, "degraded", "warn"

@@ -567,7 +567,7 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     share = share_of_keys(ring, count)
     is_single = count == 1 and not ring.slots
     if least == 0:
-        text = f"{capitalized(share)} {'has' if is_single else 'have'} no reachable {_replica_noun(ring)}"
+        text = f"{capitalized(share)} {'lacks' if is_single else 'lack'} a reachable {_replica_noun(ring)}"
         return statement("replicas-reduced", text, subcode="none-left")
     one_missing = least == wanted - 1
     if one_missing and count == ring.partitions:

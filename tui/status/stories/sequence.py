@@ -191,7 +191,8 @@ class _OperationRowBuilder:
                 case MessageSent(kind=kind, to=to) if kind in _FORWARDS:
                     if not self._arrows[step.id].lost:
                         self._coordinator = to
-                case HintStored(target=target):
+                # A replica that has switched to a newer ring also stores hints, but isn't a fallback.
+                case HintStored(target=target) if step.fact.node not in self._owners:
                     self._hints[step.fact.node] = target
                 case OperationFinished() as result:
                     self._result = self._result or result

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.config import DEMO, ArchitectureName
 from cluster.facts import (
+    HintStored,
     MemberChanged,
     MessageReceived,
     MessageSent,
@@ -287,6 +288,20 @@ def test_a_write_through_a_master_notes_its_untraced_replicas(
     rows = sequence_diagram_of(story, replace(view, nodes=nodes)).rows
     assert any(row.shape == "decision" and row.role == "good" for row in rows)
     assert sum("not traced" in row.labels for row in rows) == notes
+
+
+def test_replica_that_stores_a_hint_after_a_ring_change_is_not_called_a_fallback() -> None:
+    world = World(5, seed=3)
+    world.run(6)
+    coordinator, replica, _ = world.owners(KEY)
+    world.call(coordinator, PutRequest(KEY, b"red"))
+    world.run(1)
+    view = fold(ClusterView(), sorted(world.facts, key=lambda fact: fact.at))
+    (story,) = operations(TraceIndex(view.trace), world.now)
+    step = next(step for step in story.steps if step.fact.node == replica)
+    hint = replace(step, fact=replace(step.fact, payload=HintStored(coordinator, story.key, 1)))
+    diagram = sequence_diagram_of(replace(story, steps=(*story.steps, hint)), view)
+    assert diagram.roles[replica] == "replica"
 
 
 def test_coordinator_whose_result_is_lost_still_shows_its_quorum() -> None:
