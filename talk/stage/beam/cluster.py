@@ -220,6 +220,8 @@ class BeamCluster:
         time = self._invocation_counts.get(command, 0)
         self._invocation_counts[command] = time + 1
         lines = self._recording.output_of(command, time)
+        if not command:  # The start-up output must precede the output of the first command.
+            lines = [(0, line) for _, line in lines]
         now = self.now
         # The players' totals of an earlier command would make the counters run backwards.
         pending = (each for each in self._inbox if not each[1].startswith("load "))
