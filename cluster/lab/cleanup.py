@@ -15,10 +15,12 @@ never killed.
 """
 
 import os
-import resource
 import signal
 import sys
 import time
+
+if sys.platform == "linux":  # The site imports this file too, and Pyodide lacks the module.
+    import resource
 
 GONE_WITHIN_S = 5.0
 REGISTERED_MAX = 1_024
