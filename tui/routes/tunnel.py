@@ -32,6 +32,8 @@ RESTORE_TIMEOUT_S: Final = 12.0
 UNSTEADY_S: Final = 2.5
 """Seconds that the adapters need to reconnect after the route has interrupted a connection."""
 DOUBTS_MAX: Final = 256
+CANCEL_AGAIN_S: Final = 2.5
+"""Seconds after which a task is cancelled again, because `wait_for` can swallow a cancellation."""
 
 
 class RouteError(OSError):
@@ -97,7 +99,7 @@ class Tunnel:
     def close(self) -> None:
         """Stop the route's programs and its thread."""
         if self._thread.is_alive():
-            self._submit(_cancel_other_tasks()).result()
+            self._submit(self._cancel_tasks()).result()
             self._loop.call_soon_threadsafe(self._loop.stop)
             self._thread.join()
         self._loop.close()
@@ -198,9 +200,15 @@ class Tunnel:
         self.doubts.clear()
         self.failure = None
 
+    async def _cancel_tasks(self) -> None:
+        """Cancel the tunnel's own tasks, and then any tasks that they have left behind.
 
-async def _cancel_other_tasks() -> None:
-    while tasks := asyncio.all_tasks() - {asyncio.current_task()}:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        The order matters while a program is starting. If asyncio's task that connects its pipes were
+        cancelled, `subprocess_exec` would wait forever for those pipes to close.
+        """
+        while remaining := asyncio.all_tasks() - {asyncio.current_task()}:
+            tasks = remaining & self._tasks or remaining
+            for task in tasks:
+                task.cancel()
+            ended = asyncio.gather(*tasks, return_exceptions=True)
+            await asyncio.wait([ended], timeout=CANCEL_AGAIN_S)

@@ -95,7 +95,10 @@ class Laptop:
     def run(self, *arguments: str, direct: bool = False) -> tuple[int, str, str]:
         """Run masterless, and return its exit status, standard output and standard error."""
         with self.start(*arguments, direct=direct) as process:
-            output, errors = process.communicate(timeout=120)
+            try:
+                output, errors = process.communicate(timeout=120)
+            finally:
+                process.kill()
         assert "Traceback" not in errors, errors
         return process.returncode, output, errors
 
