@@ -59,7 +59,7 @@ class RoutedAdapter:
         self._adapter = None if isinstance(tunnel, KubernetesTunnel) else open_adapter(address)
         self.every_s = self._adapter.every_s if self._adapter else EVERY_S
         self._named_after_pods: deque[NodeId] = deque(maxlen=NAMES_MAX)
-        """The nodes that were read and have a name of the form NAME@HOST."""
+        """The nodes that the adapter has polled and that have a name of the form NAME@HOST."""
         self._last: Poll | None = None
         self._confirmed_at = -inf
         """The time when a reply or a check last showed that the route works."""
@@ -128,7 +128,9 @@ class RoutedAdapter:
         tunnel = self._tunnel
         if not isinstance(tunnel, KubernetesTunnel):
             return rows
-        self._named_after_pods += [n for n in rows if "@" in n and n not in self._named_after_pods]
+        self._named_after_pods += [
+            n for n in (*rows, *silent) if "@" in n and n not in self._named_after_pods
+        ]
         left = {
             name: PolledState(MemberState.LEFT)
             for name in self._named_after_pods

@@ -6,6 +6,8 @@ import json
 from concurrent.futures import Future
 from contextlib import closing
 
+import pytest
+
 from cluster.runtime import clock
 from cluster.values.members import MemberState, NodeId
 from tui.engines.erlang.adapter import ErlangAdapter
@@ -41,11 +43,12 @@ class ScriptedAdapter:
     every_s, trouble = 0.25, ""
     alive: tuple[NodeId, ...] = ()
     dead: tuple[NodeId, ...] = ()
+    booting: tuple[NodeId, ...] = ()
 
     async def look(self, every_us: int) -> Poll:
         opinions = dict.fromkeys(self.alive, PolledState(MemberState.ALIVE))
         opinions |= dict.fromkeys(self.dead, PolledState(MemberState.DEAD))
-        rows = {name: PolledNode(name, opinions) for name in self.alive}
+        rows = {name: PolledNode(name, opinions) for name in self.alive if name not in self.booting}
         silent = dict.fromkeys(self.dead, "not running")
         return Poll(clock.now(), every_us, rows, silent, ErlangAdapter.info)
 
@@ -53,8 +56,10 @@ class ScriptedAdapter:
         pass
 
 
-async def test_node_of_a_replaced_pod_stops_being_an_alarm() -> None:
+@pytest.mark.parametrize("booting", [(), (B,)], ids=["read", "never-read"])
+async def test_node_of_a_replaced_pod_stops_being_an_alarm(booting) -> None:
     adapter, urls = ScriptedAdapter(), []
+    adapter.booting = booting
     differ, view, problems = PollDiffer(1), ClusterView(), []
     with closing(ScriptedPods(PodSelection(None, "prod", "app=shop"), {})) as tunnel:
         routed = RoutedAdapter("erlang://shop", tunnel, lambda url: urls.append(url) or adapter)
