@@ -30,7 +30,7 @@ def run_of(architecture: ArchitectureName, nodes: int, episode: Episode) -> Run:
     return Run(replace(setup, duration_us=FAULTS_US + 3 * SECOND), (episode,))
 
 
-@pytest.mark.parametrize("seed", [1, 23])
+@pytest.mark.parametrize("seed", [1, 23, 161])
 def test_frames_of_a_random_run_are_true(seed: int) -> None:
     assert not false_statements(Run(setup_of(seed)))
 

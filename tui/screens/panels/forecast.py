@@ -440,9 +440,9 @@ def _count_without_source(
     view = scene.view
     ring = side_ring(view.nodes, side if membership.network_groups else (*view.nodes,), scene.now)
     owned = partitions_by_node(ring) if ring is not None else {}
-    sources = (
-        side if membership.network_groups else owned.keys() - {*names, *gone(view, membership)}
-    )
+    paused = (name for name, node in view.nodes.items() if node.process == "paused")
+    unreachable = {*names, *paused, *gone(view, membership)}
+    sources = side if membership.network_groups else owned.keys() - unreachable
     partitions = {p for name in names for p in owned.get(name, ())}
     stranded = {p for each in stranded_partitions(view, membership).values() for p in each}
     return len(partitions.difference(*(owned[n] - stranded for n in sources if n in owned)))
