@@ -2,7 +2,7 @@
 
     python -m tests.bench.undo [--nodes 5] [--seconds 120]
 
-Prints one JSON line per architecture, in CPU seconds. A figure includes the simulation's response and
+Prints one JSON line per architecture, in elapsed seconds. A figure includes the simulation's response and
 the dashboard's next frame. The steps include a long timer and a kill.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import argparse
 import sys
-from time import process_time
+from time import perf_counter
 from typing import get_args
 
 import msgspec
@@ -42,12 +42,12 @@ def undo_times(architecture: ArchitectureName, nodes: int, seconds: int) -> list
         simulation.take_facts()
     times = []
     for _ in range(play(simulation, f"step; {STEPS}").steps):
-        began = process_time()
+        began = perf_counter()
         encoded = msgspec.msgpack.encode(session.handle_command(StepCommand("back")))
         state = msgspec.msgpack.decode(encoded, type=WatchResponse).stepping
         assert state is not None
         paint_screen("flow", Scene(view, view.at, stepping=StepView(state)), 120, 36)
-        times.append(process_time() - began)
+        times.append(perf_counter() - began)
     return times
 
 
