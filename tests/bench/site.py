@@ -7,7 +7,7 @@ DIR is a folder that `masterless site` built. Prints one JSON line per figure.
 - `start`: The bytes that the page requests until its first live frame, after gzip, and the time to
   that frame divided by the time to start unmodified Pyodide in a worker. Each load has a new browser.
 - `speed`: The simulated seconds per second that five nodes reach after a kill, at `:speed 100`.
-- `memory`: The size of Python's heap, while the simulation runs for `--minutes` simulated minutes
+- `memory`: Python's allocated memory, while the simulation runs for `--minutes` simulated minutes
   as fast as it can. The last quarter of the run must add at most 2%. The simulation gets long turns,
   because it would hardly advance between the frames on a busy machine.
 """
@@ -37,6 +37,14 @@ from tests.talk.site.hosting import (
     wait_for,
 )
 
+ALLOCATED_MB = """(() => {
+    pyodide.runPython("import gc; gc.collect()");
+    const module = pyodide._module, info = module._malloc(40);
+    module._mallinfo(info);
+    const bytes = module.HEAPU32[info / 4 + 7]; // The field uordblks.
+    module._free(info);
+    return bytes / 1e6;
+})()"""
 BARE = {
     "index.html": b"""<body><script>new Worker("bare.js", {type: "module"}).onmessage = () => {
         performance.mark("live"); document.body.dataset.state = "live"; };</script>""",
@@ -123,8 +131,8 @@ async def measure_memory(site: Path, minutes: int) -> bool:
         for eighth in range(1, 9):
             while await simulated_seconds(browser) < began + minutes * 60 * eighth / 8:  # noqa: ASYNC110
                 await asyncio.sleep(1)
-            heap.append(await evaluate_in_worker(browser, "pyodide._module.HEAP8.length / 1e6"))
-            figure(f"heap after {minutes * eighth / 8:g} minutes", heap[-1:], "MB")
+            heap.append(await evaluate_in_worker(browser, ALLOCATED_MB))
+            figure(f"memory after {minutes * eighth / 8:g} minutes", heap[-1:], "MB")
     return figure("growth in the last quarter", [heap[-1] / heap[-3]], "ratio", budget=1.02)
 
 
