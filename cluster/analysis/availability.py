@@ -84,7 +84,8 @@ class Availability:
         """Record a completed operation. Operations must be added in order of end time.
         `waiting_since` is the start time of the oldest operation that is still in progress.
         """
-        outcome = self._classify_outcome(op)
+        is_late = op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked
+        outcome = "late" if is_late else op.outcome
         self.total = _count_outcome(self.total, outcome)
         index = self._bucket_index(op.invoked)
         if index >= 0:
@@ -92,9 +93,7 @@ class Availability:
         since = op.invoked if self._waiting_since is None else self._waiting_since
         self._waiting_since = min(since, op.invoked)
         if outcome == "ok":
-            self.longest = _longer_outage(
-                self.longest, self.current_outage(op.ended, waiting_since)
-            )
+            self.longest = self.longest_outage(op.ended, waiting_since)
             self._served_at, self._waiting_since = op.ended, None
 
     def buckets(self) -> tuple[OutcomeCounts, ...]:
@@ -110,12 +109,8 @@ class Availability:
 
     def longest_outage(self, now: int, waiting_since: int | None = None) -> Outage:
         """Return the longest outage so far, including the current one."""
-        return _longer_outage(self.longest, self.current_outage(now, waiting_since))
-
-    def _classify_outcome(self, op: ClientOperation) -> _Outcome:
-        if op.outcome == "ok" and 0 < self._within_us < op.ended - op.invoked:
-            return "late"
-        return op.outcome
+        current = self.current_outage(now, waiting_since)
+        return current if current.duration_us > self.longest.duration_us else self.longest
 
     def _bucket_index(self, at: int) -> int:
         """Return the index of the bucket for the time `at`, adding buckets as needed. Return -1 if
@@ -134,10 +129,6 @@ class Availability:
                 buckets.popleft()
                 index -= 1
         return max(index, -1)
-
-
-def _longer_outage(a: Outage, b: Outage) -> Outage:
-    return b if b.duration_us > a.duration_us else a
 
 
 def _count_outcome(bucket: OutcomeCounts, outcome: _Outcome) -> OutcomeCounts:

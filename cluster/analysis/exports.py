@@ -183,7 +183,10 @@ def export_registers(history: list[JepsenOp]) -> ElleFile:
     """
     numbers = _ValueNumbering()
     excluded_keys = {op.key for op in history if op.f not in ("write", "read")}
-    sibling_reads = _find_reads(history, lambda value: isinstance(value, list))
+    sibling_reads: set[int] = set()
+    for start, end in pair_with_completions(history):
+        if end and end.f == "read" and end.kind == "ok" and isinstance(end.value, list):
+            sibling_reads |= {start.index, end.index}
 
     def encode_value(op: JepsenOp) -> object:
         if op.f == "write":
@@ -194,9 +197,7 @@ def export_registers(history: list[JepsenOp]) -> ElleFile:
     included = [
         op for op in history if op.key not in excluded_keys and op.index not in sibling_reads
     ]
-    return _build_elle_file(
-        "rw-register", "rw-register", history, included, lambda _op: "txn", encode_value
-    )
+    return _build_elle_file("rw-register", "", history, included, encode_value)
 
 
 def export_set(history: list[JepsenOp], key: str) -> ElleFile:
@@ -211,14 +212,7 @@ def export_set(history: list[JepsenOp], key: str) -> ElleFile:
 
     has_removals = any(op.f == "remove" for op in history)
     included = [] if has_removals else [op for op in history if op.f in ("add", "read")]
-    return _build_elle_file(
-        f"set-full{_file_name_suffix(key)}",
-        "set-full",
-        history,
-        included,
-        lambda op: op.f,
-        encode_value,
-    )
+    return _build_elle_file("set-full", key, history, included, encode_value)
 
 
 def export_counter(history: list[JepsenOp], key: str) -> ElleFile:
@@ -230,44 +224,21 @@ def export_counter(history: list[JepsenOp], key: str) -> ElleFile:
             return op.value
         return (op.value or 0) if op.kind == "ok" else NOTHING
 
-    name = f"counter{_file_name_suffix(key)}"
-    return _build_elle_file(
-        name,
-        "counter",
-        history,
-        included,
-        lambda op: "add" if op.f == "count" else "read",
-        encode_value,
-    )
-
-
-def _find_reads(history: list[JepsenOp], predicate: Callable[[object], bool]) -> frozenset[int]:
-    """Find the reads whose result satisfies `predicate`, and return their positions in the history.
-    Each read has two positions, for its invocation and its completion.
-    """
-    indexes: set[int] = set()
-    open_at: dict[int, int] = {}
-    for op in history:
-        if op.kind == "invoke":
-            open_at[op.process] = op.index
-        elif op.f == "read" and op.kind == "ok" and predicate(op.value):
-            indexes |= {open_at[op.process], op.index}
-    return frozenset(indexes)
+    return _build_elle_file("counter", key, history, included, encode_value)
 
 
 def _build_elle_file(
-    name: str,
     model: ElleModel,
+    key: str,
     history: list[JepsenOp],
     included: list[JepsenOp],
-    function_name: Callable[[JepsenOp], str],
     encode_value: Callable[[JepsenOp], object],
 ) -> ElleFile:
     start = history[0].at if history else 0
     rows = [
         {
             "type": op.kind,
-            "f": function_name(op),
+            "f": "txn" if model == "rw-register" else "add" if op.f == "count" else op.f,
             "value": encode_value(op),
             "process": op.process,
             "time": (op.at - start) * 1_000,
@@ -276,21 +247,9 @@ def _build_elle_file(
         for index, op in enumerate(included)
     ]
     text = "[" + ",\n".join(_encode(row).decode() for row in rows) + "]\n"
-    return ElleFile(
-        name + ".json",
-        model,
-        text,
-        _count_invocations(included),
-        _count_invocations(history) - _count_invocations(included),
-    )
-
-
-def _count_invocations(history: Iterable[JepsenOp]) -> int:
-    return sum(1 for op in history if op.kind == "invoke")
-
-
-def _file_name_suffix(key: str) -> str:
-    return "-" + re.sub(r"[^A-Za-z0-9_-]", "_", key)[:60] if key else ""
+    suffix = "-" + re.sub(r"[^A-Za-z0-9_-]", "_", key)[:60] if key else ""
+    exported, total = (sum(op.kind == "invoke" for op in ops) for ops in (included, history))
+    return ElleFile(f"{model}{suffix}.json", model, text, exported, total - exported)
 
 
 PARSER: Final = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)"
@@ -318,9 +277,8 @@ def format_shiviz_log(facts: Iterable[Fact], *, messages_only: bool = True) -> s
         clock[fact.node] = clock.get(fact.node, 0) + 1
         if _is_send_event(fact):
             sent[_message_id(fact)] = dict(clock)
-        lines.append(
-            f"{fact.node} {_encode(dict(sorted(clock.items()))).decode()}\n{_describe_event(fact)}"
-        )
+        event = _describe_event(fact).replace("\n", " ").replace("\r", " ")
+        lines += [f"{fact.node} {_encode(dict(sorted(clock.items()))).decode()}", event]
     return "\n".join(lines) + "\n"
 
 
@@ -367,12 +325,8 @@ def _describe_event(fact: Fact) -> str:
         case MessageSent(number, to, kind, key=key, about=about):
             recipient = to or "an address"
             details = (f" of {key}" if key else "") + (f" about {about}" if about else "")
-            return _to_single_line(f"sends {kind} {number} to {recipient}{details}")
+            return f"sends {kind} {number} to {recipient}{details}"
         case MessageReceived(sender, _, number, kind):
             return f"receives {kind} {number} from {sender}"
         case _:
-            return _to_single_line(f"{payload.__struct_config__.tag} {_encode(payload).decode()}")
-
-
-def _to_single_line(text: str) -> str:
-    return text.replace("\n", " ").replace("\r", " ")
+            return f"{payload.__struct_config__.tag} {_encode(payload).decode()}"

@@ -27,6 +27,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
+from itertools import accumulate
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -65,6 +66,10 @@ class UnexplainedValue(Struct, frozen=True):
     why: str
     """The text for `code`."""
     code: UnexplainedCode = ""
+
+
+_CoveredWrites = int
+"""The set of writes that some observed values account for. `KeyHistory` calls it a horizon."""
 
 
 class KeyHistory:
@@ -148,12 +153,9 @@ class KeyHistory:
         deletes = bisect_right(self._deletes_at, read_at)
         horizon = resolution.horizon_of_deletes(deletes, has_value=bool(values))
         for value in values:
-            indexes = self._indexes.get(value)
-            if indexes is None:
-                horizon = resolution.join(
-                    horizon, resolution.nothing if self._complete else resolution.all
-                )
-                continue
+            indexes = self._indexes.get(value, ())
+            if not indexes and not self._complete:
+                horizon = resolution.join(horizon, resolution.all)
             for index in indexes:
                 horizon = resolution.join(horizon, resolution.horizon_of(index, self.writes[index]))
         return horizon
@@ -170,10 +172,8 @@ class _LastWriteWins:
     all = NEVER
 
     def __init__(self, deletes: list[ClientOperation]) -> None:
-        self._deletes = [-1]
+        self._deletes = [-1, *accumulate((op.applied_no_later_than for op in deletes), max)]
         """Element n is the horizon of the first n deletes."""
-        for op in deletes:
-            self._deletes.append(max(self._deletes[-1], op.applied_no_later_than))
         self._latest: ClientOperation | None = None
 
     def horizon_of_deletes(self, deletes: int, *, has_value: bool) -> int:
@@ -208,8 +208,6 @@ class _Siblings:
     Here, a horizon is a bit mask of writes, in order of start time. The mask contains the observed
     writes and all writes that they replaced.
     """
-
-    nothing = 0
 
     def __init__(self, writes: list[ClientOperation], deletes: list[ClientOperation]) -> None:
         self.all = (1 << len(writes)) - 1

@@ -8,6 +8,7 @@ stopped, so an overlap means that two processes really accepted writes at the sa
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
@@ -156,17 +157,13 @@ def dual_master_us(spans: Iterable[MasterSpan], until: int) -> int:
         ended = span.ended or until
         if ended > span.began:
             changes += [(span.began, 1, span.node), (ended, -1, span.node)]
-    masters: dict[NodeId, int] = {}
+    masters: Counter[NodeId] = Counter()
     total = since = 0
     for at, change, node in sorted(changes):
-        if len(masters) > 1:
+        if sum(map(bool, masters.values())) > 1:
             total += at - since
         since = at
-        count = masters.get(node, 0) + change
-        if count:
-            masters[node] = count
-        else:
-            del masters[node]
+        masters[node] += change
     return total
 
 

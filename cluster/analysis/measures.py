@@ -55,18 +55,15 @@ def count_moves(
     maps are ignored.
     """
     previous_members = {node for owners in before.values() for node in owners}
-    keys = replicas = keys_moved = replicas_moved = avoidable_moves = 0
-    for key, owners in after.items():
-        old_owners = before.get(key)
-        if old_owners is None:
-            continue
-        new = [node for node in owners if node not in old_owners]
-        keys += 1
-        replicas += len(owners)
-        keys_moved += bool(new)
-        replicas_moved += len(new)
-        avoidable_moves += sum(node in previous_members for node in new)
-    return KeyMoves(keys, replicas, keys_moved, replicas_moved, avoidable_moves)
+    kept = {key: owners for key, owners in after.items() if key in before}
+    gained = [[node for node in owners if node not in before[key]] for key, owners in kept.items()]
+    return KeyMoves(
+        keys=len(kept),
+        replicas=sum(map(len, kept.values())),
+        keys_moved=sum(map(bool, gained)),
+        replicas_moved=sum(map(len, gained)),
+        avoidable_moves=sum(node in previous_members for nodes in gained for node in nodes),
+    )
 
 
 class RunMetrics(Struct, frozen=True):

@@ -71,11 +71,8 @@ class NodeClocks:
         # delay persists.
         if ahead <= clock.ahead_us + OFFSET_MIN_US and received_at < clock.since + MEASURED_US:
             return None
-        offset, clock.largest_us, clock.since = (
-            significant_offset_us(clock.largest_us, 0),
-            ahead,
-            received_at,
-        )
+        offset = significant_offset_us(clock.largest_us, 0)
+        clock.largest_us, clock.since = ahead, received_at
         if abs(offset - clock.ahead_us) <= OFFSET_MIN_US and (offset or not clock.ahead_us):
             return None
         clock.ahead_us = offset
@@ -87,7 +84,7 @@ class NodeClocks:
 
 
 def significant_offset_us(at: int, received_at: int) -> int:
-    """Return the clock offset `at - heard` in microseconds, or 0 if it is too small to correct."""
+    """Return the offset `at - received_at` in microseconds, or 0 if it is too small to correct."""
     return at - received_at if abs(at - received_at) > OFFSET_MIN_US else 0
 
 

@@ -47,7 +47,7 @@ from cluster.analysis.incidents.sides import sides_by_faults, sides_by_opinions
 from cluster.analysis.incidents.split_stages import with_conflict
 from cluster.analysis.incidents.stages import advance_stages
 from cluster.analysis.incidents.stranded import with_stranded
-from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate
+from cluster.analysis.incidents.update import UNNOTICED_US, IncidentUpdate, clear_wait_reason
 from cluster.facts import (
     Fact,
     FaultHealed,
@@ -139,7 +139,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         incidents = with_stranded(incidents, log.lives, fact.node, payload.ring)
     open_ = [incident for incident in incidents if not incident.ended]
     if not open_:
-        return IncidentLog(_keep_latest(incidents), cluster, log.looked)
+        return IncidentLog(incidents[-INCIDENTS_MAX:], cluster, log.looked)
     is_routine_report = (
         isinstance(payload, PulseReported)
         and fact.at < log.looked + REEVALUATE_INTERVAL_US
@@ -150,9 +150,11 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     if incidents is not log.incidents:
         known = set(map(id, log.incidents))
         due += [i for i in open_ if id(i) not in known]
-    evaluated_at = log.looked if is_routine_report else fact.at
+    checked_at = log.looked if is_routine_report else fact.at
     if not due and open_subjects(incidents) == log.weights:
-        return IncidentLog(_keep_latest(incidents), cluster, evaluated_at, frozenset(), log.weights)
+        return IncidentLog(
+            incidents[-INCIDENTS_MAX:], cluster, checked_at, frozenset(), log.weights
+        )
     names = {incident.subject for incident in due}
     updated = tuple(
         i
@@ -167,7 +169,7 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
     }
     if is_routine_report:  # Incidents that were skipped are evaluated with the next fact.
         return IncidentLog(
-            _keep_latest(updated), cluster, evaluated_at, frozenset(changed | names), log.weights
+            updated[-INCIDENTS_MAX:], cluster, checked_at, frozenset(changed | names), log.weights
         )
     subjects = open_subjects(updated)
     check_all = subjects != log.weights
@@ -178,11 +180,9 @@ def update_incident_log(log: IncidentLog, fact: Fact) -> IncidentLog:
         or not (check_all or i.subject in names)
         or not _is_spurious(i, updated, subjects, cluster)
     )
-    return IncidentLog(_keep_latest(remaining), cluster, evaluated_at, frozenset(changed), subjects)
-
-
-def _keep_latest(incidents: tuple[Incident, ...]) -> tuple[Incident, ...]:
-    return incidents[-INCIDENTS_MAX:] if len(incidents) > INCIDENTS_MAX else incidents
+    return IncidentLog(
+        remaining[-INCIDENTS_MAX:], cluster, checked_at, frozenset(changed), subjects
+    )
 
 
 _OPENING: Final = frozenset((
@@ -230,11 +230,9 @@ def _open_new_incidents(
         case MemberChanged(claim=claim) if claim.name != fact.node and payload.via != "boot":
             return _open_for_failure_report(incidents, cluster, fact, claim.name)
         case SnapshotTaken():
-            for member in payload.members:
-                if member.claim.state in (MemberState.SUSPECT, MemberState.DEAD):
-                    incidents = _open_for_failure_report(
-                        incidents, cluster, fact, member.claim.name
-                    )
+            for claim in (member.claim for member in payload.members):
+                if claim.state in (MemberState.SUSPECT, MemberState.DEAD):
+                    incidents = _open_for_failure_report(incidents, cluster, fact, claim.name)
             return incidents
         case _:
             return incidents
@@ -324,10 +322,7 @@ def _open_for_fault(
         return incidents
     # For a polled node, the failure began after its last response.
     began = node.answered_at if not fault and not node.reachable and node.answered_at else fact.at
-    certain = bool(fault)  # An injected fault is certain.
-    return _add_incident(
-        incidents, cluster, fact, subject, node.epoch, began, fault, confirmed=certain
-    )
+    return _add_incident(incidents, cluster, fact, subject, node.epoch, began, fault)
 
 
 def _open_for_failure_report(
@@ -358,10 +353,7 @@ def _open_for_failure_report(
     if existing is not None:
         began = max(began, _member_returned_at(existing))
     fault = cause.kind if cause is not None else ""
-    certain = fault in INJECTED
-    return _add_incident(
-        incidents, cluster, fact, subject, opinion.epoch, began, fault, confirmed=certain
-    )
+    return _add_incident(incidents, cluster, fact, subject, opinion.epoch, began, fault)
 
 
 def _member_returned_at(incident: Incident) -> int:
@@ -398,15 +390,13 @@ def _add_incident(
     epoch: int,
     began_at: int,
     fault: str,
-    *,
-    confirmed: bool,
 ) -> tuple[Incident, ...]:
     """Open an incident for a member, and close that member's previous incident if it is still open.
 
     Do nothing if the failure is reported only by nodes that have failed themselves.
     """
     stages = tuple(IncidentStage(name) for name in STAGES)
-    incident = Incident(subject, epoch, began_at, fault, stages, confirmed=confirmed)
+    incident = Incident(subject, epoch, began_at, fault, stages, confirmed=fault in INJECTED)
     if _is_suspected_only_by_failed_nodes(
         incident, incidents, open_subjects(incidents), cluster.opinions_about(subject)
     ):
@@ -458,12 +448,8 @@ def _reopen_for_rejoined_members(
         if any(i.is_failure_of(old.subject) for i in incidents[index + 1 :]):
             continue
         restarted = cluster.node(old.subject).epoch > old.epoch
-        alive_opinions = [
-            o
-            for o in cluster.opinions_about(old.subject).values()
-            if o.state is MemberState.ALIVE and o.since > old.began
-        ]
-        if restarted or alive_opinions:
+        opinions = cluster.opinions_about(old.subject).values()
+        if restarted or any(o.state is MemberState.ALIVE and o.since > old.began for o in opinions):
             stages = tuple(
                 IncidentStage("one view") if s.name == "one view" else s for s in old.stages
             )
@@ -591,9 +577,7 @@ def scope_of(before: ObservedCluster, after: ObservedCluster, fact: Fact) -> Aff
             return AffectedIncidents(subjects=frozenset((claim.name, fact.node)), before=at)
         case SuspicionRaised(subject=subject) | SuspicionConfirmed(subject=subject):
             return AffectedIncidents(subjects=frozenset((subject, fact.node)), before=at)
-        case ProbeMissed(target=target):
-            return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
-        case HintStored(target=target) | HintsDelivered(target=target):
+        case ProbeMissed(target=target) | HintStored(target=target) | HintsDelivered(target=target):
             return AffectedIncidents(subjects=frozenset((target, fact.node)), before=at)
         case PulseReported(hints=hints) if _same_recovery_progress(old, new):
             views = _count_membership_views(after)
@@ -618,11 +602,7 @@ def has_progressed(old: Incident, new: Incident) -> bool:
     if replace(new, stages=old.stages) != old or len(new.stages) != len(old.stages):
         return True
     pairs = zip(old.stages, new.stages, strict=True)
-    return any(a is not b and _clear_wait_reason(a) != _clear_wait_reason(b) for a, b in pairs)
-
-
-def _clear_wait_reason(stage: IncidentStage) -> IncidentStage:
-    return replace(stage, waiting_on="", due=0, wait_code="", wait_nodes=())
+    return any(a is not b and clear_wait_reason(a) != clear_wait_reason(b) for a, b in pairs)
 
 
 def _same_recovery_progress(old: ObservedNode, new: ObservedNode) -> bool:

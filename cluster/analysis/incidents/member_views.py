@@ -325,13 +325,8 @@ def observe(cluster: ObservedCluster, fact: Fact, payload: ObservedPayload) -> O
             )
             return cluster.with_faults((*cluster.faults, fault)[-FAULTS_MAX:])
         case FaultHealed():
-            return cluster.with_faults(
-                tuple(
-                    fault
-                    for fault in cluster.faults
-                    if not ends_fault(fault, payload) and not _is_cut_ended_by(fault, payload)
-                )
-            )
+            active = (fault for fault in cluster.faults if not ends_fault(fault, payload))
+            return cluster.with_faults(tuple(f for f in active if not _is_cut_ended_by(f, payload)))
         case _:
             return _apply_node_fact(_place_new_node(cluster, fact), fact, payload)
 
@@ -342,13 +337,9 @@ def ends_fault(fault: ActiveFault, heal: FaultHealed) -> bool:
     An event of the kind "heal" ends every link fault that involves the healed node.
     """
     if heal.kind != "heal":
-        return heal.kind in (fault.kind, FAULTS[fault.kind].inverse) and heal.subject in (
-            "",
-            fault.subject,
-        )
-    return FAULTS[fault.kind].affects_network and (
-        not heal.subject or heal.subject == fault.subject or heal.subject in fault.peers
-    )
+        matches_kind = heal.kind in (fault.kind, FAULTS[fault.kind].inverse)
+        return matches_kind and heal.subject in ("", fault.subject)
+    return FAULTS[fault.kind].affects_network and heal.subject in ("", fault.subject, *fault.peers)
 
 
 def _is_cut_ended_by(fault: ActiveFault, heal: FaultHealed) -> bool:
@@ -459,21 +450,12 @@ def _member_state(claim: Claim) -> MemberState:
 
 
 def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> ObservedNode:
-    opinions = {
-        member.claim.name: Opinion(
-            _member_state(member.claim),
-            member.claim.epoch,
-            member.since or fact.at,
-            0,
-            member.claim.accuser,
-        )
-        for member in payload.members
-        if member.claim.name != fact.node
-    }
-    for name, opinion in opinions.items():
-        old = node.opinions.get(name)
-        if old is not None and old[:2] == opinion[:2]:
-            opinions[name] = old
+    peers = [member for member in payload.members if member.claim.name != fact.node]
+    opinions: dict[NodeId, Opinion] = {}
+    for peer in peers:
+        claim, old = peer.claim, node.opinions.get(peer.claim.name)
+        new = Opinion(_member_state(claim), claim.epoch, peer.since or fact.at, 0, claim.accuser)
+        opinions[claim.name] = old if old is not None and old[:2] == new[:2] else new
     is_fixed = payload.architecture in ("single", "primary")
     return replace(
         node,
@@ -484,9 +466,7 @@ def _apply_snapshot(node: ObservedNode, fact: Fact, payload: SnapshotTaken) -> O
         external=payload.engine_info is not None,
         started_at=payload.started_at or node.started_at,
         opinions=opinions,
-        last_heard={
-            f.claim.name: f.last_contact for f in payload.members if f.claim.name != fact.node
-        },
+        last_heard={peer.claim.name: peer.last_contact for peer in peers},
         hints={depth.target: depth.count for depth in payload.hints},
         pending_partitions=len(payload.receiving),
         ring=payload.ring.digest,

@@ -102,11 +102,9 @@ def _record_earliest(
 
 def _raise_milestone_count(incident: Incident, name: MilestoneName, count: int) -> Incident:
     old = incident.milestone(name)
-    return (
-        _with_milestone(incident, replace(old, count=count))
-        if old.at and count > old.count
-        else incident
-    )
+    if not old.at or count <= old.count:
+        return incident
+    return _with_milestone(incident, replace(old, count=count))
 
 
 def _with_milestone(incident: Incident, new: Milestone) -> Incident:

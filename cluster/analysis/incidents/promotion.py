@@ -7,7 +7,7 @@ from cluster.analysis.incidents.model import (
     IncidentStage,
 )
 from cluster.analysis.incidents.update import IncidentUpdate
-from cluster.analysis.incidents.wait_text import name_list
+from cluster.analysis.incidents.wait_text import format_names_with_verb
 from cluster.values.members import MemberState, NodeId
 
 
@@ -42,12 +42,8 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
         return
     update.begin_stage("promoted", update["dead"].began, update["dead"].witness)
     lagging = [n for n, leads in leads_by_observer.items() if leads.get(subject)]
-    successors = {
-        n: cluster.node(n).successors.get(subject) for n in leads_by_observer if n not in lagging
-    }
-    successor = next(
-        (successor for successor in successors.values() if successor is not None), None
-    )
+    informed = (cluster.node(n) for n in leads_by_observer if n not in lagging)
+    successor = next((n.successors[subject] for n in informed if subject in n.successors), None)
     if successor is None:
         if any(_has_live_replica(update, observer) for observer in lagging or leads_by_observer):
             update.set_wait_reason(
@@ -62,13 +58,9 @@ def update_promotion_stages(update: IncidentUpdate) -> None:
     update.end_stage("promoted", update.fact.at, successor)
     update.begin_stage("covered", update["promoted"].ended, successor)
     if lagging:
-        verb = "routes" if len(lagging) == 1 else "route"
-        update.set_wait_reason(
-            "covered",
-            f"{name_list(lagging)} still {verb} clients to {subject}",
-            code="routing",
-            nodes=lagging,
-        )
+        routing = format_names_with_verb(lagging, "still routes", "still route")
+        waiting = f"{routing} clients to {subject}"
+        update.set_wait_reason("covered", waiting, code="routing", nodes=lagging)
     else:
         update.end_stage("covered", update.fact.at, update.fact.node)
 

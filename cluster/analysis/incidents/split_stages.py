@@ -143,12 +143,12 @@ def _update_rebuild(update: IncidentUpdate, crossings: list[_Crossing]) -> None:
         update.count_rebuilt_replica()
     side = [c for c in crossings if not update.incident.separates(c.observer, first)]
     lagging = {c.observer for c in side if c.name in cluster.node(c.observer).ring_members}
-    filling = {c.observer for c in side if cluster.node(c.observer).pending_partitions}
+    receiving = {c.observer for c in side if cluster.node(c.observer).pending_partitions}
     if lagging:
         waiting = f"{name_list(lagging)} to remove the other side from the ring"
         update.set_wait_reason("rebuilt", waiting, code="ring-removal", nodes=lagging)
-    elif filling:
-        update.wait_for_transfers("rebuilt", filling)
+    elif receiving:
+        update.wait_for_transfers("rebuilt", receiving)
     else:
         update.end_stage("rebuilt", update.fact.at, update.fact.node)
 
@@ -183,8 +183,8 @@ def _update_merge(update: IncidentUpdate, live: list[NodeId], held: dict[NodeId,
     if held:
         waiting = f"hints: {sum(held.values()):,} on {name_list(held)}"
         update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=held)
-    elif filling := {name for name in live if cluster.node(name).pending_partitions}:
-        update.wait_for_transfers("returned", filling)
+    elif receiving := {name for name in live if cluster.node(name).pending_partitions}:
+        update.wait_for_transfers("returned", receiving)
     elif len({cluster.node(name).ring for name in live}) > 1:
         update.set_wait_reason("returned", "all nodes to use the same ring", code="same-ring")
     elif not rejoined_at or any(cluster.node(name).reported_at <= rejoined_at for name in live):

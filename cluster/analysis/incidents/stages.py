@@ -11,8 +11,6 @@ To add a stage, add its name to `model.StageName`, write a rule here, and call t
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from cluster.analysis.incidents.member_views import ObservedCluster, Opinion
 from cluster.analysis.incidents.milestones import with_milestones
 from cluster.analysis.incidents.model import (
@@ -95,11 +93,10 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
     update.begin_stage("silent", update.incident.began, NOBODY, fault_causes)
     update.set_wait_reason("silent", "a node to detect the failure", code="detection")
     accused = {n: o for n, o in update.accusing.items() if o.epoch == epoch}
-    if not accused or (
-        len(accused) < len(update.views) and not _current_failure_reports(update, accused)
-    ):
+    current = _current_failure_reports(update, accused)
+    if not accused or (len(accused) < len(update.views) and not current):
         return
-    first, since = _first_failure_report(_current_failure_reports(update, accused) or accused)
+    since, first = min((o.suspected_at or o.since, n) for n, o in (current or accused).items())
     update.move_transition_earlier("silent", "suspected", since, first)
     if update["silent"].open or not update["suspected"].began:
         update.end_stage("silent", since, first)
@@ -119,12 +116,8 @@ def _update_detection_stages(update: IncidentUpdate) -> None:
         update.begin_stage("dead", max(dead[declarer].since, suspected.began), declarer)
     unaware = [n for n in update.views if n not in dead]
     if unaware:
-        update.set_wait_reason(
-            "dead",
-            f"{format_names_with_verb(unaware, 'has', 'have')} not received the update yet",
-            code="gossip",
-            nodes=unaware,
-        )
+        waiting = f"{format_names_with_verb(unaware, 'has', 'have')} not received the update yet"
+        update.set_wait_reason("dead", waiting, code="gossip", nodes=unaware)
     elif not update["dead"].settled:
         last = max(dead, key=lambda n: (dead[n].since, n))
         update.end_stage("dead", dead[last].since, last)
@@ -139,16 +132,6 @@ def _current_failure_reports(
     process.
     """
     return {n: o for n, o in accused.items() if o.since >= update.incident.began}
-
-
-def _first_failure_report(opinions: Mapping[NodeId, Opinion]) -> tuple[NodeId, int]:
-    """Return the node that first suspected the member or declared it dead, and the time at which
-    that happened.
-    """
-    since, name = min(
-        (opinion.suspected_at or opinion.since, name) for name, opinion in opinions.items()
-    )
-    return name, since
 
 
 def _update_hints_stage(update: IncidentUpdate) -> None:
@@ -173,12 +156,8 @@ def _update_hints_stage(update: IncidentUpdate) -> None:
             "hints", max(update["hints"].count, total + update["returned"].count)
         )
     if total:
-        update.set_wait_reason(
-            "hints",
-            f"{total:,} stored for {update.subject} on {name_list(hint_counts)}",
-            code="hints-stored",
-            nodes=hint_counts,
-        )
+        waiting = f"{total:,} stored for {update.subject} on {name_list(hint_counts)}"
+        update.set_wait_reason("hints", waiting, code="hints-stored", nodes=hint_counts)
 
 
 def _update_rebuild_stage(update: IncidentUpdate) -> None:
@@ -189,14 +168,15 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
         return
     # Ignore earlier epochs, which a node that hasn't learned of this epoch might still list as
     # removed.
-    removed = {n: o for n, o in update.accusing.items() if o.state is MemberState.REMOVED}
-    removed_in_epoch = {n: o for n, o in removed.items() if o.epoch >= update.incident.epoch}
-    if removed_in_epoch and not _keeps_its_role(update):
-        first = min(removed_in_epoch, key=lambda n: (removed_in_epoch[n].since, n))
-        update.end_stage("hints", removed_in_epoch[first].since, first)
-        update.begin_stage(
-            "rebuilt", max(removed_in_epoch[first].since, update.incident.began), first
-        )
+    removed_at = {
+        n: o.since
+        for n, o in update.accusing.items()
+        if o.state is MemberState.REMOVED and o.epoch >= update.incident.epoch
+    }
+    if removed_at and not _keeps_its_role(update):
+        at, first = min((since, n) for n, since in removed_at.items())
+        update.end_stage("hints", at, first)
+        update.begin_stage("rebuilt", max(at, update.incident.began), first)
     if not update["rebuilt"].open:
         return
     cluster = update.cluster
@@ -204,19 +184,15 @@ def _update_rebuild_stage(update: IncidentUpdate) -> None:
     remover = update["rebuilt"].witness
     opinions = cluster.node(remover).opinions if cluster.is_live(remover) else {}
     side = [n for n in update.views if n not in opinions or opinions[n].state < MemberState.DEAD]
-    lagging = [n for n in side if n not in removed_in_epoch]
-    filling = [n for n in side if cluster.node(n).pending_partitions]
+    lagging = [n for n in side if n not in removed_at]
+    receiving = [n for n in side if cluster.node(n).pending_partitions]
     rings = {cluster.node(n).ring for n in side}
     stale = [n for n in side if cluster.node(n).reported_at <= update["rebuilt"].began]
     if lagging:
-        update.set_wait_reason(
-            "rebuilt",
-            f"{name_list(lagging)} to remove {update.subject} from the ring",
-            code="ring-removal",
-            nodes=lagging,
-        )
-    elif filling:
-        update.wait_for_transfers("rebuilt", filling)
+        waiting = f"{name_list(lagging)} to remove {update.subject} from the ring"
+        update.set_wait_reason("rebuilt", waiting, code="ring-removal", nodes=lagging)
+    elif receiving:
+        update.wait_for_transfers("rebuilt", receiving)
     elif len(rings) > 1 or stale:
         update.set_wait_reason("rebuilt", "all nodes to use the new ring", code="same-ring")
     else:
@@ -260,24 +236,16 @@ def _update_rejoin_stage(update: IncidentUpdate) -> None:
             return
         update.begin_stage("back", at, update.subject)
     required_epoch = node.epoch if restarted else incident.epoch
-    alive_opinions = {
-        n: o
-        for n, o in update.views.items()
-        if o.state is MemberState.ALIVE and o.epoch >= required_epoch
-    }
-    missing = [n for n in update.views if n not in alive_opinions]
+    views = update.views
+    missing = [n for n, o in views.items() if o.state is not ALIVE or o.epoch < required_epoch]
     if not cluster.is_live(update.subject):
         update.set_wait_reason("back", f"{update.subject} to report", code="reports")
     elif missing:
-        update.set_wait_reason(
-            "back",
-            f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet",
-            code="gossip",
-            nodes=missing,
-        )
-    elif alive_opinions and update["back"].open and _is_detected_or_expired(update):
-        last = max(alive_opinions, key=lambda n: (alive_opinions[n].since, n))
-        at = max(update["back"].began, alive_opinions[last].since)
+        waiting = f"{format_names_with_verb(missing, 'does', 'do')} not report it as alive yet"
+        update.set_wait_reason("back", waiting, code="gossip", nodes=missing)
+    elif views and update["back"].open and _is_detected_or_expired(update):
+        since, last = max((o.since, n) for n, o in views.items())
+        at = max(update["back"].began, since)
         if restarted or update["dead"].began or not update["suspected"].began:
             for name in ("silent", "suspected", "dead"):
                 update.end_stage(name, min(at, update["back"].began), overtaken=True)
@@ -304,7 +272,6 @@ def _member_back_at(update: IncidentUpdate, restarted: bool) -> int:
     """Return the time at which the failed member came back, or 0 if it is still down."""
     cluster, incident = update.cluster, update.incident
     node = cluster.node(update.subject)
-    accused = bool(update.accusing)
     alive_opinions = [
         opinion
         for name, opinion in update.views.items()
@@ -312,7 +279,7 @@ def _member_back_at(update: IncidentUpdate, restarted: bool) -> int:
         # A node that started after the failure considers the subject alive until gossip corrects
         # it.
         and not (
-            accused
+            update.accusing
             and opinion.epoch <= incident.epoch
             and cluster.node(name).started_at > incident.began
         )
@@ -365,11 +332,10 @@ def _handle_false_alarm(update: IncidentUpdate) -> bool:
     restarted.
     """
     node = update.cluster.node(update.subject)
-    accused = bool(update.accusing)
     if (
         not update["suspected"].began
         or update["dead"].began
-        or accused
+        or update.accusing
         or not update.views
         or not node.present
         or node.epoch > update.incident.epoch
@@ -428,18 +394,11 @@ def _update_catch_up_stage(update: IncidentUpdate) -> None:
         if cluster.is_live(n)
     )
     if remaining:
-        update.set_wait_reason(
-            "returned",
-            f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}",
-            code="hints-delivered",
-            nodes=hint_counts,
-        )
+        waiting = f"hints: {remaining:,} of {total:,} on {name_list(hint_counts)}"
+        update.set_wait_reason("returned", waiting, code="hints-delivered", nodes=hint_counts)
     elif pending_partitions:
-        update.set_wait_reason(
-            "returned",
-            f"{subject} is still receiving {format_partition_count(pending_partitions)}",
-            code="transfers",
-        )
+        waiting = f"{subject} is still receiving {format_partition_count(pending_partitions)}"
+        update.set_wait_reason("returned", waiting, code="transfers")
     elif not fresh:
         update.set_wait_reason("returned", "fresh reports", code="reports")
     else:
@@ -477,19 +436,11 @@ def _update_anti_entropy_stage(update: IncidentUpdate) -> None:
     differing = {each.peer if n in subjects else n for n, each in pairs if not each.clean}
     if lagging:
         possessive = "its" if len(lagging) == 1 else "their"
-        update.set_wait_reason(
-            "trees clean",
-            f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s",
-            code="tree-comparison",
-            nodes=lagging,
-        )
+        waiting = f"{name_list(lagging)} to compare {possessive} replicas with {subject}'s"
+        update.set_wait_reason("trees clean", waiting, code="tree-comparison", nodes=lagging)
     elif differing:
-        update.set_wait_reason(
-            "trees clean",
-            f"{subject} to repair replicas that differ from {name_list(differing)}",
-            code="tree-repair",
-            nodes=differing,
-        )
+        waiting = f"{subject} to repair replicas that differ from {name_list(differing)}"
+        update.set_wait_reason("trees clean", waiting, code="tree-repair", nodes=differing)
     elif stale:
         _wait_for_reports(update, "trees clean", stale)
     else:
@@ -535,11 +486,8 @@ def _update_view_agreement_stage(update: IncidentUpdate) -> None:
         )
     # The subject is a replica that is still syncing.
     elif rejoined and subject_node.table is not None and subject_node.pending_partitions:
-        update.set_wait_reason(
-            "one view",
-            f"{update.subject} to sync with its master",
-            code="transfers",
-        )
+        waiting = f"{update.subject} to sync with its master"
+        update.set_wait_reason("one view", waiting, code="transfers")
     elif stale:
         _wait_for_reports(update, "one view", stale)
     elif live:

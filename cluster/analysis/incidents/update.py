@@ -29,6 +29,10 @@ alarm.
 """
 
 
+def clear_wait_reason(stage: IncidentStage) -> IncidentStage:
+    return replace(stage, waiting_on="", due=0, wait_code="", wait_nodes=())
+
+
 class IncidentUpdate:
     """A mutable copy of an incident, which is used while the incident's stages are updated.
     `stages` lists the stages in order.
@@ -61,9 +65,10 @@ class IncidentUpdate:
         `witness` is the node that observed the start. If `causes` is empty and that node reported
         the current fact, the fact is recorded as the cause.
         """
-        if not self.stages[name].began and not self.stages[name].skipped:
+        stage = self.stages[name]
+        if not stage.began and not stage.skipped:
             causes = causes or self._causing_fact_ids(witness)
-            self._store_stage(replace(self.stages[name], began=at, witness=witness, causes=causes))
+            self.stages[name] = replace(stage, began=at, witness=witness, causes=causes)
 
     def end_stage(
         self, name: StageName, at: int, witness: NodeId = NOBODY, *, overtaken: bool = False
@@ -71,23 +76,17 @@ class IncidentUpdate:
         stage = self.stages[name]
         if not stage.open:
             return
-        self._store_stage(
-            replace(
-                stage,
-                ended=max(at, stage.began),
-                witness=witness or stage.witness,
-                causes=self._causing_fact_ids(witness) or stage.causes,
-                waiting_on="",
-                wait_code="",
-                wait_nodes=(),
-                overtaken=overtaken,
-                due=0,
-            )
+        self.stages[name] = replace(
+            clear_wait_reason(stage),
+            ended=max(at, stage.began),
+            witness=witness or stage.witness,
+            causes=self._causing_fact_ids(witness) or stage.causes,
+            overtaken=overtaken,
         )
 
     def reset_stage(self, name: StageName) -> None:
         """Reset a stage to its initial state, discarding its progress."""
-        self._store_stage(IncidentStage(name))
+        self.stages[name] = IncidentStage(name)
 
     def move_transition_earlier(
         self, previous_stage: StageName, name: StageName, at: int, observer: NodeId
@@ -100,19 +99,19 @@ class IncidentUpdate:
         old, stage = self.stages[previous_stage], self.stages[name]
         if stage.open and old.began <= at < stage.began:
             causes = self._causing_fact_ids(observer)
-            self._store_stage(replace(old, ended=at, witness=observer, causes=causes or old.causes))
-            self._store_stage(
-                replace(stage, began=at, witness=observer, causes=causes or stage.causes)
+            self.stages[previous_stage] = replace(
+                old, ended=at, witness=observer, causes=causes or old.causes
+            )
+            self.stages[name] = replace(
+                stage, began=at, witness=observer, causes=causes or stage.causes
             )
 
     def skip_stages(self, *names: StageName) -> None:
         """Mark the named stages as skipped, except those that have already begun."""
         for name in names:
             if not self.stages[name].began:
-                self._store_stage(
-                    replace(
-                        self.stages[name], skipped=True, waiting_on="", wait_code="", wait_nodes=()
-                    )
+                self.stages[name] = replace(
+                    self.stages[name], skipped=True, waiting_on="", wait_code="", wait_nodes=()
                 )
 
     def set_wait_reason(
@@ -133,11 +132,11 @@ class IncidentUpdate:
             stage, waiting_on=waiting_on, due=due, wait_code=code, wait_nodes=wait_nodes
         )
         if waiting != stage:
-            self._store_stage(waiting)
+            self.stages[name] = waiting
 
     def set_stage_count(self, name: StageName, number: int) -> None:
         if self.stages[name].count != number:
-            self._store_stage(replace(self.stages[name], count=number))
+            self.stages[name] = replace(self.stages[name], count=number)
 
     def count_rebuilt_replica(self) -> None:
         """Count the transfer that the current fact reports, up to the number of replicas that the
@@ -179,9 +178,6 @@ class IncidentUpdate:
             false_alarm=self.false_alarm,
             confirmed=self.confirmed,
         )
-
-    def _store_stage(self, stage: IncidentStage) -> None:
-        self.stages[stage.name] = stage
 
     def _causing_fact_ids(self, observer: NodeId) -> tuple[FactId, ...]:
         if observer != self.fact.node:

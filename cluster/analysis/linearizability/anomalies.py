@@ -51,12 +51,8 @@ def find_impossible_read(key_history: KeyHistory) -> Anomaly | None:
     produced. Return None if there is no such read.
     """
     anomalies: list[Anomaly] = []
-    multi_read = min(
-        (read for read in key_history.reads if len(read.read_values) > 1),
-        key=lambda r: r.ended,
-        default=None,
-    )
-    if multi_read is not None:
+    if multi_reads := [read for read in key_history.reads if len(read.read_values) > 1]:
+        multi_read = min(multi_reads, key=lambda read: read.ended)
         values = " and ".join(_format_value(value) for value in multi_read.read_values)
         message = f"a read of {_format_value(multi_read.key)} returned multiple values: {values}"
         anomalies.append(Anomaly("two values at once", message, (multi_read,)))
@@ -139,15 +135,8 @@ def _was_lost(write: ClientOperation, history: Sequence[ClientOperation]) -> boo
     if any(write.value in read.read_values for read in reads):
         return False
     last = max(reads, key=lambda read: (read.invoked, read.number))
-    key_history = KeyHistory(
-        [
-            write,
-            last,
-            *(d for d in history if d.is_mutation and d is not write and _might_have_read(last, d)),
-        ],
-        siblings=False,
-        complete=True,
-    )
+    others = (d for d in history if d.is_mutation and d is not write and _might_have_read(last, d))
+    key_history = KeyHistory([write, last, *others], siblings=False, complete=True)
     return bool(key_history.find_stale_reads())
 
 

@@ -143,14 +143,11 @@ def _shortest_failing_prefix(
     Writes that are in progress at the end of the prefix are included with an unknown outcome. This
     ensures that every prefix of a linearizable history is linearizable.
     """
-    low, high = 1, len(finished_ops)
-    while low < high:
-        middle = (low + high) // 2
-        if is_counterexample(_history_prefix(finished_ops, middle)):
-            high = middle
-        else:
-            low = middle + 1
-    return _history_prefix(finished_ops, high)
+    lengths = range(1, len(finished_ops))
+    index = bisect_left(
+        lengths, True, key=lambda n: is_counterexample(_history_prefix(finished_ops, n))
+    )
+    return _history_prefix(finished_ops, index + 1)
 
 
 def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[ClientOperation]:
@@ -160,11 +157,9 @@ def _history_prefix(finished_ops: list[ClientOperation], count: int) -> list[Cli
 
 
 def _as_pending(op: ClientOperation) -> ClientOperation:
-    return (
-        replace(op.as_base_operation(), ended=0, outcome="maybe", retried=False)
-        if op.outcome == "ok"
-        else op
-    )
+    if op.outcome != "ok":
+        return op
+    return replace(op.as_base_operation(), ended=0, outcome="maybe", retried=False)
 
 
 def _remove_operations(

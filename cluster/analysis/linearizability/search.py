@@ -23,6 +23,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final, Literal
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.analysis.history import NEVER, ClientOperation
 
@@ -66,19 +67,15 @@ def to_register_steps(operations: Sequence[ClientOperation]) -> list[OrderedStep
     for op in operations:
         if op.kind == "read":
             if op.outcome == "ok":
-                value = _tag_as_present(op.read_values[0]) if op.read_values else ABSENT
+                value = f"={op.read_values[0]}" if op.read_values else ABSENT
                 steps.append(OrderedStep(value, True, op.invoked, op.ended))
         elif op.may_have_applied:
-            value = _tag_as_present(op.value) if op.kind == "write" else ABSENT
+            value = f"={op.value}" if op.kind == "write" else ABSENT
             ended = op.ended if op.outcome == "ok" else NEVER
             steps.append(OrderedStep(value, False, op.invoked, ended))
             if op.retried:
                 steps.append(OrderedStep(value, False, op.invoked, NEVER))
     return steps
-
-
-def _tag_as_present(value: str) -> str:
-    return "=" + value
 
 
 def find_linearization(steps: Sequence[OrderedStep], states_max: int) -> SearchResult:
@@ -213,14 +210,10 @@ def _simplify_steps(steps: Sequence[OrderedStep]) -> list[OrderedStep]:
         has_one_write = step.value != ABSENT and len(written.get(step.value, ())) == 1
         if step.reads:
             write_start = written[step.value][0].invoked if has_one_write else step.invoked
-            simplified.append(
-                OrderedStep(step.value, True, max(step.invoked, write_start), step.ended)
-            )
+            simplified.append(replace(step, invoked=max(step.invoked, write_start)))
         elif step.value in read_by:
             first_read_end = read_by[step.value] if has_one_write else NEVER
-            simplified.append(
-                OrderedStep(step.value, False, step.invoked, min(step.ended, first_read_end))
-            )
+            simplified.append(replace(step, ended=min(step.ended, first_read_end)))
         elif step.ended != NEVER:
             simplified.append(step)
     return simplified
