@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Sequence
+from functools import partial
 from typing import Final
 
 from msgspec.structs import replace
@@ -233,7 +234,7 @@ class RealProcessComparison:
     """
 
     def __init__(self, order: ComparisonJob, schedule_plan: SchedulePlan | None = None) -> None:
-        self._order = order
+        self._job = order
         self._plan = schedule_plan or plan_fault_schedule(
             order.schedule, order.seed, order.lasting_us
         )
@@ -252,36 +253,34 @@ class RealProcessComparison:
         failure.
         """
         try:
-            return evaluate_run(self._order.architecture, await self._run(on_progress))
+            return evaluate_run(self._job.architecture, await self._run(on_progress))
         finally:
             await self._nodes.close()
             await self._subscriptions.close()
             await self._lab.stop()
 
     async def _run(self, on_progress: ElapsedCallback) -> ComparedRun:
-        order, nodes = self._order, self._nodes
+        job, nodes = self._job, self._nodes
         await self._lab.start()
         for name in FOUNDERS:
             self._subscriptions.subscribe_to_node(self._lab, NodeId(name))
         if not await self._lab.wait_until_serving() or await self._wait_for_convergence() is None:
-            raise LabError(f"The five {order.architecture} nodes did not become ready. Try again.")
+            raise LabError(f"The five {job.architecture} nodes did not become ready. Try again.")
         master = (await self._node_snapshot("n1")).followed_master.master
-        schedule_plan = self._plan = retarget_plan_to_master(self._plan, master)
-        moves = ReplicaMoveCounter(
-            schedule_plan.witness, (await self._node_snapshot(schedule_plan.witness)).ring
-        )
+        plan = self._plan = retarget_plan_to_master(self._plan, master)
+        moves = ReplicaMoveCounter(plan.witness, (await self._node_snapshot(plan.witness)).ring)
         messages = self._subscriptions.messages
 
         requests = planned_requests(
-            RandomStreams(order.seed).stream("wishes"), order.load, schedule_plan.lasting_us
+            RandomStreams(job.seed).stream("wishes"), job.load, plan.lasting_us
         )
-        clients = ScheduledClients(nodes, self._names, requests, order.load)
+        clients = ScheduledClients(nodes, self._names, requests, job.load)
         began = nodes.now
         clients.start()
         fault_task = asyncio.ensure_future(self._run_fault_episodes(began))
         try:
-            while (elapsed_us := nodes.now - began) < schedule_plan.lasting_us + CLIENT_TIMEOUT_US:
-                on_progress(min(elapsed_us, schedule_plan.lasting_us) // SECOND)
+            while (elapsed_us := nodes.now - began) < plan.lasting_us + CLIENT_TIMEOUT_US:
+                on_progress(min(elapsed_us, plan.lasting_us) // SECOND)
                 await asyncio.sleep(POLL_INTERVAL_S)
                 if fault_task.done():
                     fault_task.result()  # Abort the run immediately if a fault could not be injected.
@@ -298,17 +297,11 @@ class RealProcessComparison:
             if fact.at > began:
                 moves.apply_fact(fact)
         spans = clip_spans(masters.spans, began, until)
-        fault_span = (
-            min(at for at, _ in self._episode_spans),
-            max(end for _, end in self._episode_spans),
-        )
+        starts, ends = zip(*self._episode_spans, strict=True)
         return ComparedRun(
-            plan=replace(
-                schedule_plan,
-                fault_period_us=(fault_span[0], min(fault_span[1], schedule_plan.lasting_us)),
-            ),
+            plan=replace(plan, fault_period_us=(min(starts), min(max(ends), plan.lasting_us))),
             master=master,
-            evidence=build_run_history(order, schedule_plan, clients, spans, moves, final),
+            evidence=build_run_history(job, plan, clients, spans, moves, final),
             commits=tuple(clients.commits),
             settled_us=settled,
             messages=self._subscriptions.messages - messages,
@@ -436,22 +429,18 @@ async def compare_on_real_processes(
     cannot be injected.
     """
     plans = [plan_fault_schedule(schedule, seed, duration_us) for schedule in schedules]
-    total = sum(schedule_plan.lasting_us for schedule_plan in plans) * len(architectures) // SECOND
+    total = sum(plan.lasting_us for plan in plans) * len(architectures) // SECOND
     completed_s = 0
-    for schedule_plan in plans:
+
+    def report_progress(label: str, elapsed_s: int) -> None:
+        on_progress(completed_s + elapsed_s, total, label)
+
+    for plan in plans:
         rows: list[ArchitectureResult] = []
         for name in architectures:
-
-            def on_elapsed(
-                passed_s: int,
-                name: str = name,
-                before: int = completed_s,
-                schedule_plan: SchedulePlan = schedule_plan,
-            ) -> None:
-                on_progress(before + passed_s, total, f"{schedule_plan.name}: {name}")
-
+            on_elapsed = partial(report_progress, f"{plan.name}: {name}")
             on_elapsed(0)
-            order = ComparisonJob(schedule_plan.name, seed, name, duration_us)
-            rows.append(await RealProcessComparison(order).run_schedule(on_elapsed))
-            completed_s += schedule_plan.lasting_us // SECOND
-        yield replace(build_comparison(schedule_plan.name, seed, duration_us, rows), real=True)
+            job = ComparisonJob(plan.name, seed, name, duration_us)
+            rows.append(await RealProcessComparison(job).run_schedule(on_elapsed))
+            completed_s += plan.lasting_us // SECOND
+        yield replace(build_comparison(plan.name, seed, duration_us, rows), real=True)

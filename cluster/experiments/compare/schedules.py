@@ -17,6 +17,7 @@ operation is attempted once, and a response that arrives after the timeout is ig
 
 from __future__ import annotations
 
+from functools import partial
 from heapq import heappop, heappush
 from random import Random
 from typing import Final
@@ -99,7 +100,7 @@ def plan_fault_schedule(name: ScheduleName, seed: int, duration_us: int = 0) -> 
         episodes=episodes,
         fault_period_us=(begins, last),
         marks=_schedule_events(episodes, duration_us),
-        witness=_choose_unaffected_node(episodes),
+        witness=next(n for n in reversed(FOUNDERS) if all(e.subject != n for e in episodes)),
     )
 
 
@@ -170,11 +171,6 @@ def _churn_episodes(rng: Random, start_us: int, end_us: int) -> tuple[Episode, .
             duration_us = PERMANENT_US
         episodes.append(Episode(index + 1, kind, start_us + index * slot_us, duration_us, subject))
     return tuple(episodes)
-
-
-def _choose_unaffected_node(episodes: tuple[Episode, ...]) -> str:
-    targets = {episode.subject for episode in episodes}
-    return next(name for name in reversed(FOUNDERS) if name not in targets)
 
 
 def _schedule_events(episodes: tuple[Episode, ...], duration_us: int) -> tuple[ScheduleEvent, ...]:
@@ -293,9 +289,7 @@ class ScheduledClients(KeyClients):
     def start(self) -> None:
         self._began = self.nodes.now
         for planned in self._plan:
-            self.nodes.at(
-                self._began + planned.at, lambda planned=planned: self._start_request(planned)
-            )
+            self.nodes.at(self._began + planned.at, partial(self._start_request, planned))
 
     @property
     def now(self) -> int:

@@ -1,6 +1,6 @@
 """Runs the comparison of architectures in a simulation.
 
-`play` runs one architecture under one schedule in a simulation. It starts the cluster, injects the
+`simulate_and_evaluate` runs one architecture under one schedule. It starts the cluster, injects the
 planned faults, heals them, reads every key back and evaluates the history. The result depends only
 on the schedule, the seed and the load.
 
@@ -10,6 +10,7 @@ comparison on real processes.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
@@ -17,7 +18,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.availability import OutcomeCounts
-from cluster.analysis.history import ClientOperation, RunHistory
+from cluster.analysis.history import RunHistory
 from cluster.analysis.linearizability.check import check_linearizable, with_final_reads
 from cluster.analysis.masters import DiscardedWrites, MasterHistory, MasterSpan, clip_spans
 from cluster.analysis.measures import KeyMoves, compute_run_metrics, count_moves
@@ -90,21 +91,16 @@ class ReplicaMoveCounter:
         self._steps: list[KeyMoves] = []
 
     def apply_fact(self, fact: Fact) -> None:
-        match fact.payload:
-            case RingChanged(table) if fact.node == self._witness:
-                before, self.last = self.last, _partition_owners(table)
-                self._steps.append(count_moves(before, self.last))
-            case _:
-                pass
+        if isinstance(fact.payload, RingChanged) and fact.node == self._witness:
+            before, self.last = self.last, _partition_owners(fact.payload.ring)
+            self._steps.append(count_moves(before, self.last))
 
     def total_moves(self) -> KeyMoves:
         """Return the total number of replicas moved by all ring changes, together with the number
         of replicas in the latest ring.
         """
-        current = count_moves(self.last, self.last)
-        return KeyMoves(
-            keys=current.keys,
-            replicas=current.replicas,
+        return replace(
+            count_moves(self.last, self.last),
             keys_moved=sum(step.keys_moved for step in self._steps),
             replicas_moved=sum(step.replicas_moved for step in self._steps),
             avoidable_moves=sum(step.avoidable_moves for step in self._steps),
@@ -262,30 +258,30 @@ def run_simulation(order: ComparisonJob) -> ComparedRun:
     masters = create_master_history(compared.architecture)
     world.watchers.append(masters.apply_fact)
     compared.start_initial_nodes()
-    schedule_plan, master, delivered_before = compared.plan, compared.master, world.delivered
+    plan, master, delivered_before = compared.plan, compared.master, world.delivered
 
     rng = RandomStreams(order.seed).stream("wishes")
-    requests = planned_requests(rng, order.load, schedule_plan.lasting_us)
+    requests = planned_requests(rng, order.load, plan.lasting_us)
     keys = sorted({planned.key for planned in requests})
     clients = ScheduledClients(world, compared.faults.expected, requests, order.load)
     moves = ReplicaMoveCounter(
-        schedule_plan.witness, compared.cluster.node(schedule_plan.witness).placement.ring_table()
+        plan.witness, compared.cluster.node(plan.witness).placement.ring_table()
     )
     world.watchers.append(moves.apply_fact)
     began = world.now
     clients.start()
     compared.faults.schedule_episodes()
-    world.run(began + schedule_plan.lasting_us + CLIENT_TIMEOUT_US)
+    world.run(began + plan.lasting_us + CLIENT_TIMEOUT_US)
     messages = world.delivered - delivered_before
     until = world.now
     compared.faults.heal()
     settled = compared.wait_for_convergence(keys)
     final = compared.read_final_values(keys)
     spans = clip_spans(masters.spans, began, until)
-    evidence = build_run_history(order, schedule_plan, clients, spans, moves, final)
+    history = build_run_history(order, plan, clients, spans, moves, final)
     discards = discarded_writes_since(masters, began)
     commits = tuple(clients.commits)
-    return ComparedRun(schedule_plan, master, evidence, commits, settled, messages, moves, discards)
+    return ComparedRun(plan, master, history, commits, settled, messages, moves, discards)
 
 
 def build_run_history(
@@ -313,9 +309,9 @@ def build_run_history(
 
 def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> ArchitectureResult:
     """Compute the availability, data loss and consistency results of one run."""
-    evidence, fault_span = run.evidence, run.plan.fault_period_us
-    measures = compute_run_metrics(evidence, BUCKET_US)
-    during = [op for op in evidence.operations if fault_span[0] <= op.invoked < fault_span[1]]
+    history, fault_span = run.evidence, run.plan.fault_period_us
+    measures = compute_run_metrics(history, BUCKET_US)
+    during = [op for op in history.operations if fault_span[0] <= op.invoked < fault_span[1]]
     per_node = tuple(
         NodeRequestCounts(
             node=node,
@@ -327,18 +323,19 @@ def evaluate_run(architecture: ArchitectureName, run: ComparedRun) -> Architectu
         if (node_operations := [op for op in during if op.node == node])
     )
     terms = masters_by_term(run.commits) if architecture not in SIBLING_ARCHITECTURES else {}
+    outcomes = Counter(op.outcome for op in during)
     row = ArchitectureResult(
         architecture=architecture,
         master=run.master,
         measures=measures,
-        during=_count_outcomes(fault_span[0], during),
+        during=OutcomeCounts(fault_span[0], outcomes["ok"], outcomes["failed"], outcomes["maybe"]),
         asked=per_node,
         moved=run.moves.total_moves(),
-        reigns=evidence.master_spans,
+        reigns=history.master_spans,
         discards=run.discards,
         commit_terms=len(terms),
         split_terms=tuple(sorted(term for term, masters in terms.items() if len(masters) > 1)),
-        single=check_hot_keys(evidence),
+        single=check_hot_keys(history),
         settled_us=run.settled_us,
         verdict="",
         messages=run.messages,
@@ -372,13 +369,6 @@ def check_hot_keys(history: RunHistory) -> RegisterVerdict:
         operations=sum(verdict.operations for verdict in result.verdicts),
         anomaly=first.name if first is not None else "",
         sentence=first.sentence if first is not None else "",
-    )
-
-
-def _count_outcomes(start_us: int, operations: list[ClientOperation]) -> OutcomeCounts:
-    outcomes = [op.outcome for op in operations]
-    return OutcomeCounts(
-        start_us, outcomes.count("ok"), outcomes.count("failed"), outcomes.count("maybe")
     )
 
 
@@ -421,22 +411,22 @@ def compare_all(
 
     Raises WorkerDiedError if a worker crashes.
     """
-    orders = [ComparisonJob(s, seed, a, duration_us) for s in schedules for a in architectures]
+    all_jobs = [ComparisonJob(s, seed, a, duration_us) for s in schedules for a in architectures]
     rows: dict[ComparisonJob, ArchitectureResult] = {}
     yielded = 0
-    on_progress(0, len(orders), "")
-    envs = [{}] * max(1, min(jobs, len(orders)))
+    on_progress(0, len(all_jobs), "")
+    envs = [{}] * max(1, min(jobs, len(all_jobs)))
     with WorkerPool[ComparisonJob, ArchitectureResult](FUNCTION, ArchitectureResult, envs) as pool:
-        for order, row in pool.play(orders):
-            rows[order] = row
-            on_progress(len(rows), len(orders), f"{order.schedule}: {order.architecture}")
+        for job, row in pool.play(all_jobs):
+            rows[job] = row
+            on_progress(len(rows), len(all_jobs), f"{job.schedule}: {job.architecture}")
             while yielded < len(schedules):
-                schedule_orders = [o for o in orders if o.schedule == schedules[yielded]]
-                if not all(o in rows for o in schedule_orders):
+                schedule_jobs = [o for o in all_jobs if o.schedule == schedules[yielded]]
+                if not all(o in rows for o in schedule_jobs):
                     break
                 yielded += 1
-                results = [rows[o] for o in schedule_orders]
-                yield build_comparison(schedule_orders[0].schedule, seed, duration_us, results)
+                results = [rows[o] for o in schedule_jobs]
+                yield build_comparison(schedule_jobs[0].schedule, seed, duration_us, results)
 
 
 def build_comparison(
@@ -449,18 +439,16 @@ def build_comparison(
     """Build a `Comparison` from the results of several architectures under the same faults and
     random seed. The comparison includes a description of the fault schedule.
     """
-    schedule_plan = plan_fault_schedule(schedule, seed, duration_us)
-    requests = planned_requests(
-        RandomStreams(seed).stream("wishes"), load, schedule_plan.lasting_us
-    )
+    plan = plan_fault_schedule(schedule, seed, duration_us)
+    requests = planned_requests(RandomStreams(seed).stream("wishes"), load, plan.lasting_us)
     operations = sum(1 if planned.reads_only else 2 for planned in requests)
     return Comparison(
         schedule=schedule,
         about=SCHEDULE_DESCRIPTIONS[schedule],
         seed=seed,
-        lasting_us=schedule_plan.lasting_us,
-        rate_per_s=round(operations * SECOND / schedule_plan.lasting_us, 1),
-        marks=schedule_plan.marks,
-        hurt_us=schedule_plan.fault_period_us,
+        lasting_us=plan.lasting_us,
+        rate_per_s=round(operations * SECOND / plan.lasting_us, 1),
+        marks=plan.marks,
+        hurt_us=plan.fault_period_us,
         rows=tuple(results),
     )

@@ -18,12 +18,10 @@ def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
     Lost writes come before failed requests. If no writes were lost, the summary says so, because
     that is the benefit for which an architecture gives up availability.
     """
-    parts = [
-        *_describe_losses(result),
-        _describe_availability(result, plan),
-        *_describe_anomalies(result),
-        *_describe_replica_moves(result),
-    ]
+    parts = [*_describe_losses(result), _describe_availability(result, plan)]
+    parts += _describe_anomalies(result)
+    if result.moved.replicas_moved:
+        parts.append(f"moved {percent(result.moved_share)} of all replicas")
     if not result.measures.lost_count and not result.measures.unread:
         parts.append("lost no writes")
     if result.settled_us is None:
@@ -34,17 +32,16 @@ def summarize_result(result: ArchitectureResult, plan: SchedulePlan) -> str:
 
 def _describe_losses(result: ArchitectureResult) -> list[str]:
     measures = result.measures
+    writes = f"{measures.acknowledged:,} acknowledged writes"
     parts: list[str] = []
     if measures.lost_count:
-        lost = f"lost {measures.lost_count:,} of {_format_write_count(measures.acknowledged)}"
+        lost = f"lost {measures.lost_count:,} of {writes}"
         reason = _describe_loss_cause(result)
         parts.append(f"{lost}: {reason}" if reason else lost)
     elif measures.dual_master_us:
         parts.append(f"had two masters for {format_duration(measures.dual_master_us)}")
     if measures.unread:
-        parts.append(
-            f"could not read back {measures.unread:,} of {_format_write_count(measures.acknowledged)}"
-        )
+        parts.append(f"could not read back {measures.unread:,} of {writes}")
     return parts
 
 
@@ -61,10 +58,6 @@ def _describe_loss_cause(result: ArchitectureResult) -> str:
         count = sum(d.count for d in result.discards if (d.node, d.master) == (node, master))
         parts.append(f"{node} discarded {count:,} records to resync with {master}")
     return " and ".join(parts)
-
-
-def _format_write_count(acknowledged: int) -> str:
-    return f"{acknowledged:,} acknowledged writes"
 
 
 def _describe_availability(result: ArchitectureResult, plan: SchedulePlan) -> str:
@@ -102,21 +95,11 @@ def _describe_anomalies(result: ArchitectureResult) -> list[str]:
     parts: list[str] = []
     if result.single.answer == "no":
         parts.append(f"was not linearizable ({result.single.anomaly})")
-    if result.measures.stale_count:
-        parts.append(
-            f"{_format_read_count(result.measures.stale_count)} missed an acknowledged write"
-        )
+    if stale := result.measures.stale_count:
+        reads = "1 read" if stale == 1 else f"{stale:,} reads"
+        parts.append(f"{reads} missed an acknowledged write")
     if result.measures.unexplained_count:
         parts.append(f"returned {result.measures.unexplained_count:,} values that no client wrote")
     if result.split_terms:
         parts.append(f"had two masters in {len(result.split_terms)} terms")
     return parts
-
-
-def _format_read_count(count: int) -> str:
-    return "1 read" if count == 1 else f"{count:,} reads"
-
-
-def _describe_replica_moves(result: ArchitectureResult) -> list[str]:
-    share = percent(result.moved_share)
-    return [f"moved {share} of all replicas"] if result.moved.replicas_moved else []

@@ -107,9 +107,7 @@ class Plumtree:
                 for dot in dots[: self._config.announced_max]:
                     self._on_announced(dot, sender)
             case Graft(dot):
-                if sender in self.lazy:
-                    del self.lazy[sender]
-                    self.eager[sender] = None
+                self._move_to_eager_peers(sender)
                 cached = self._cache.get(dot)
                 if cached is not None:
                     self._send(sender, EagerPush(cached.broadcast, cached.hops + 1))
@@ -135,9 +133,7 @@ class Plumtree:
                 self._move_to_lazy_peers(sender)
                 self._send(sender, Prune())
             return
-        if sender in self.lazy:
-            del self.lazy[sender]
-            self.eager[sender] = None
+        self._move_to_eager_peers(sender)
         self._accept_broadcast(message, sender)
 
     def _accept_broadcast(self, message: EagerPush, sender: PeerId) -> None:
@@ -175,6 +171,11 @@ class Plumtree:
             del self.eager[peer]
             self.lazy[peer] = None
 
+    def _move_to_eager_peers(self, peer: PeerId) -> None:
+        if peer in self.lazy:
+            del self.lazy[peer]
+            self.eager[peer] = None
+
     # --- recovery of missing broadcasts -------------------------------------------------------
 
     def _send_announcements(self) -> None:
@@ -206,9 +207,7 @@ class Plumtree:
             del self._missing[dot]
             return
         peer = announcers.pop(0)
-        if peer in self.lazy:
-            del self.lazy[peer]
-            self.eager[peer] = None
+        self._move_to_eager_peers(peer)
         self._send(peer, Graft(dot))
         self._effects.append(WakeAt((MISSING, dot), self._now + self._config.graft_again_us))
 

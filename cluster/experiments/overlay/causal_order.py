@@ -89,11 +89,8 @@ class CausalDeliveryBuffer:
                 self.refused += 1
                 return "stranger"
             self._delivered[dot.author] = 0
-        needed = [
-            dependency
-            for dependency in self._dependencies(broadcast)
-            if not self._is_delivered(dependency)
-        ]
+        dependencies = self._dependencies(broadcast)
+        needed = [d for d in dependencies if self._delivered.get(d.author, 0) < d.number]
         if needed:
             if len(self._waiting) >= self._config.waiting_max:
                 self.refused += 1
@@ -114,9 +111,6 @@ class CausalDeliveryBuffer:
         if number > 1:
             dependencies[Dot(author, number - 1)] = None
         return dependencies
-
-    def _is_delivered(self, dot: Dot) -> bool:
-        return self._delivered.get(dot.author, 0) >= dot.number
 
     def _deliver_ready_broadcasts(self, broadcast: BroadcastMessage) -> list[BroadcastMessage]:
         deliverable = [broadcast]

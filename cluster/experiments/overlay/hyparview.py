@@ -105,7 +105,7 @@ class PartialView:
             case DropLink():
                 self._remove_neighbour(sender)
                 self._add_passive(sender)
-                self._promote_if_too_few_links(self._config.active_min)
+                self._promote_if_too_few_links()
             case Shuffle(origin, hops, names):
                 self._on_shuffle(origin, hops, names, sender)
             case ShuffleReply(names):
@@ -117,10 +117,8 @@ class PartialView:
         self._now = now
         self.passive.pop(peer, None)
         was_pending = self._pending_requests.pop(peer, None) is not None
-        if peer in self.active:
+        if peer in self.active or was_pending:
             self._remove_neighbour(peer)
-            self._promote_passive_peer()
-        elif was_pending:
             self._promote_passive_peer()
         return self._take_effects()
 
@@ -137,7 +135,7 @@ class PartialView:
             self._set_timer(PROMOTE, config.promote_period_us)
             self._pending_requests = {p: a for p, a in self._pending_requests.items() if a[1] > now}
             self._rejected_by.clear()
-            self._promote_if_too_few_links(config.active_min)
+            self._promote_if_too_few_links()
             if not self.active and not self._pending_requests and self._contacts:
                 self._join(self._rng.choice(self._contacts))
         return self._take_effects()
@@ -226,8 +224,8 @@ class PartialView:
             self._add_passive(sender)
         self._promote_passive_peer()
 
-    def _promote_if_too_few_links(self, minimum: int) -> None:
-        if len(self.active) + len(self._pending_requests) < minimum:
+    def _promote_if_too_few_links(self) -> None:
+        if len(self.active) + len(self._pending_requests) < self._config.active_min:
             self._promote_passive_peer()
 
     def _promote_passive_peer(self) -> None:

@@ -50,9 +50,9 @@ class CausalOrderExperiment:
     def __init__(self, world: OverlaySimulation, *, ordered: bool) -> None:
         self._world = world
         self._ordered = ordered
-        had = {n: last for n, p in world.peers.items() if (last := p.next_dot().number - 1)}
+        delivered = {n: last for n, p in world.peers.items() if (last := p.next_dot().number - 1)}
         self._causal_buffers = {
-            name: CausalDeliveryBuffer(name, CausalConfig(), had) for name in world.peers
+            name: CausalDeliveryBuffer(name, CausalConfig(), delivered) for name in world.peers
         }
         self._read: dict[PeerId, set[Dot]] = {name: set() for name in world.peers}
         self._answerers: dict[Dot, tuple[PeerId, ...]] = {}
@@ -76,8 +76,8 @@ class CausalOrderExperiment:
         world.run(QUESTIONS_SETTLE_US)
         world.watchers.remove(self._on_delivery)
         count.unread = sum(dot not in read for read in self._read.values() for dot in self._answers)
-        count.held_back = sum(order.held_back for order in self._causal_buffers.values())
-        count.refused = sum(order.refused for order in self._causal_buffers.values())
+        count.held_back = sum(buffer.held_back for buffer in self._causal_buffers.values())
+        count.refused = sum(buffer.refused for buffer in self._causal_buffers.values())
         return count
 
     def _publish_broadcast(self, author: PeerId, body: bytes) -> Dot:
@@ -93,9 +93,9 @@ class CausalOrderExperiment:
     ) -> None:
         if isinstance(effect, DuplicateBroadcast) or effect.sender == peer:
             return
-        order, broadcast = self._causal_buffers[peer], effect.broadcast
-        deliverable = order.receive(broadcast)
-        self._counts.waiting_most = max(self._counts.waiting_most, order.waiting_count)
+        buffer, broadcast = self._causal_buffers[peer], effect.broadcast
+        deliverable = buffer.receive(broadcast)
+        self._counts.waiting_most = max(self._counts.waiting_most, buffer.waiting_count)
         if not self._ordered:
             self._on_read(peer, broadcast.dot)
         elif isinstance(deliverable, list):

@@ -24,7 +24,7 @@ from cluster.experiments.overlay.messages import (
 from cluster.experiments.overlay.questions import CausalOrderExperiment, CausalOrderResult
 from cluster.experiments.overlay.traces import BroadcastRecorder, BroadcastTrace
 from cluster.experiments.overlay.world import EVEN_DELAYS, REORDERING, OverlaySimulation
-from cluster.experiments.pairs.model import PairRun
+from cluster.experiments.pairs.model import PairRun, Variant
 
 PEERS: Final = 1_000
 SETTLE_US: Final = 30 * SECOND
@@ -80,24 +80,26 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     """Run the overlay experiment, which measures a full mesh, flooding, tree broadcast, recovery
     from failures and causal ordering.
     """
-    note = run.note
     mesh = _measure_full_mesh(peers)
-    note("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
-    note("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
+    run.note("wrong", 0, f"a full mesh of {peers:,} peers has {mesh.links:,} links")
+    run.note("wrong", 0, f"one broadcast costs its sender {mesh.sent_by_author} messages")
     world = OverlaySimulation(run.seed)
     recorder = BroadcastRecorder(world)
     rng = world.random.stream("authors")
     source = PeerId("p0000")
 
+    def log_step(variant: Variant, text: str) -> None:
+        run.note(variant, world.now, text)
+
     world.add_peers(peers)
-    note("right", world.now, f"{peers:,} peers have joined, one every 5 ms")
+    log_step("right", f"{peers:,} peers have joined, one every 5 ms")
     world.run(SETTLE_US)
     links = len(world.links())
     most_links = max(len(peer.view.active) for peer in world.peers.values())
-    note("right", world.now, f"the overlay has {links:,} links, at most {most_links} per peer")
+    log_step("right", f"the overlay has {links:,} links, at most {most_links} per peer")
 
     recorder.begin()
-    note("wrong", world.now, "one broadcast floods every link of the overlay")
+    log_step("wrong", "one broadcast floods every link of the overlay")
     world.flood(source, 1)
     world.run(BROADCAST_US)
     flood = recorder.finish("Flooding every link")
@@ -105,14 +107,10 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     for author in (source, *rng.sample(list(world.peers), WARM_UP_BROADCASTS - 1)):
         world.publish(author)
         world.run(BROADCAST_US)
-    measured = [_trace_broadcast(world, recorder, source, "Broadcast tree")]
-    measured += [
-        _trace_broadcast(world, recorder, author, "Broadcast tree")
-        for author in rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)
-    ]
-    note(
+    authors = [source, *rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)]
+    measured = [_trace_broadcast(world, recorder, author, "Broadcast tree") for author in authors]
+    log_step(
         "right",
-        world.now,
         f"{WARM_UP_BROADCASTS} broadcasts form a tree, and {MEASURED_BROADCASTS} more are measured",
     )
 
@@ -121,34 +119,26 @@ def run_overlay_experiment(run: PairRun, peers: int = PEERS) -> OverlayRun:
     recorder.begin()
     world.kill(victims)
     killed_at = world.now
-    note("right", world.now, f"{len(victims)} peers fail just as a broadcast starts")
+    log_step("right", f"{len(victims)} peers fail just as a broadcast starts")
     world.publish(source)
     repair_us = 0
     while world.now < killed_at + REPAIR_US:
         world.run(POLL_INTERVAL_US)
         if not repair_us and not world.count_one_sided_links() and world.count_components() == 1:
             repair_us = world.now - killed_at
-            note("right", world.now, "the overlay is connected and has no links to failed peers")
+            log_step("right", "the overlay is connected and has no links to failed peers")
     disaster = recorder.finish(f"{len(victims)} peers fail at the start", layout_from=measured[0])
 
     authors = [source, *rng.sample(list(world.peers), MEASURED_BROADCASTS - 1)]
     repaired = [_trace_broadcast(world, recorder, author, "After the repair") for author in authors]
     after_repair = _trace_broadcast(world, recorder, source, "After the repair")
-    note(
-        "right",
-        world.now,
-        f"{MEASURED_BROADCASTS} more broadcasts from different peers are measured",
-    )
+    log_step("right", f"{MEASURED_BROADCASTS} more broadcasts from different peers are measured")
 
     world.air = REORDERING
     by_arrival = CausalOrderExperiment(world, ordered=False).run()
-    note(
-        "wrong",
-        world.now,
-        "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)",
-    )
+    log_step("wrong", "messages are delivered in arrival order (4 channels, jitter up to 0.4 s)")
     by_cause = CausalOrderExperiment(world, ordered=True).run()
-    note("right", world.now, "messages are delivered in causal order over the same links")
+    log_step("right", "messages are delivered in causal order over the same links")
     world.air = EVEN_DELAYS
     return OverlayRun(
         mesh=mesh,
@@ -189,7 +179,7 @@ def _measure_full_mesh(peers: int) -> FullMeshBroadcastCost:
     names = [PeerId(f"p{number:04}") for number in range(peers)]
     floods = {name: Flooding(name, PlumtreeConfig(), relays=False) for name in names}
     author, *others = names
-    links = sum(len(names) - 1 for _ in names) // 2
+    links = peers * len(others) // 2
     effects = floods[author].publish(BroadcastMessage(Dot(author, 1)), others)
     copies = [
         (effect.to, effect.message)

@@ -175,22 +175,22 @@ def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
     delivers in causal order.
     """
     result = run_overlay_experiment(run, peers)
-    flood_duplicates, tree_duplicates = (
-        _duplicates_per_delivery((result.flood,)),
-        _duplicates_per_delivery(result.measured),
-    )
+    flood_duplicates = _duplicates_per_delivery((result.flood,))
+    tree_duplicates = _duplicates_per_delivery(result.measured)
     survivors = result.after_repair.live_peers
     missed = sum(
         trace.live_peers - trace.count_reached_by(trace.duration_us) for trace in result.repaired
     )
-    arrival, cause = result.by_arrival, result.by_cause
+    mesh, arrival, cause = result.mesh, result.by_arrival, result.by_cause
     return PairOutcome(
-        wrong=_mesh_metrics(result, flood_duplicates),
+        wrong=_topology_metrics(
+            mesh.links, mesh.links_each, mesh.sent_by_author, flood_duplicates, arrival.too_early
+        ),
         right=_overlay_metrics(result, tree_duplicates),
         claims=(
             check(
                 "a full mesh needs a link for every pair of peers",
-                (result.mesh.links, "==", peers * (peers - 1) // 2, "links"),
+                (mesh.links, "==", peers * (peers - 1) // 2, "links"),
                 of=(peers, "peers"),
             ),
             check(
@@ -232,27 +232,28 @@ def compare_mesh_and_overlay(run: PairRun, peers: int = PEERS) -> PairOutcome:
     )
 
 
-def _mesh_metrics(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, ...]:
-    mesh = result.mesh
+def _topology_metrics(
+    links: int, max_links: int, max_sent: int, duplicate_ratio: float, early_replies: int
+) -> tuple[Figure, ...]:
     return (
-        Figure("links", mesh.links, "links", code="links"),
-        Figure("links of the busiest peer", mesh.links_each, "links", code="busiest-peer-links"),
+        Figure("links", links, "links", code="links"),
+        Figure("links of the busiest peer", max_links, "links", code="busiest-peer-links"),
         Figure(
             "keepalives per peer (one per link every 15 s)",
-            _heartbeats_per_second(mesh.links_each),
+            round(max_links / TICK_S, 1),
             "per second",
             code="ticks",
         ),
         Figure(
             "messages per broadcast from the busiest peer",
-            mesh.sent_by_author,
+            max_sent,
             "messages",
             code="busiest-peer-copies",
         ),
-        Figure("duplicates per delivery", flood_duplicates, code="duplicates"),
+        Figure("duplicates per delivery", duplicate_ratio, code="duplicates"),
         Figure(
             "replies delivered before their question",
-            result.by_arrival.too_early,
+            early_replies,
             "replies",
             code="causality-violations",
         ),
@@ -262,26 +263,12 @@ def _mesh_metrics(result: OverlayRun, flood_duplicates: float) -> tuple[Figure, 
 def _overlay_metrics(result: OverlayRun, tree_duplicates: float) -> tuple[Figure, ...]:
     calm, disaster = result.healthy, result.during_failure
     return (
-        Figure("links", result.links, "links", code="links"),
-        Figure("links of the busiest peer", result.most_links, "links", code="busiest-peer-links"),
-        Figure(
-            "keepalives per peer (one per link every 15 s)",
-            _heartbeats_per_second(result.most_links),
-            "per second",
-            code="ticks",
-        ),
-        Figure(
-            "messages per broadcast from the busiest peer",
+        *_topology_metrics(
+            result.links,
+            result.most_links,
             calm.most_sent,
-            "messages",
-            code="busiest-peer-copies",
-        ),
-        Figure("duplicates per delivery", tree_duplicates, code="duplicates"),
-        Figure(
-            "replies delivered before their question",
+            tree_duplicates,
             result.by_cause.too_early,
-            "replies",
-            code="causality-violations",
         ),
         Figure("longest broadcast path", max(calm.hops_per_peer()), "hops", code="max-hops"),
         Figure(
@@ -320,10 +307,6 @@ def _duplicates_per_delivery(traces: tuple[BroadcastTrace, ...]) -> float:
     delivered = sum(trace.delivery_count for trace in traces)
     duplicates = sum(len(trace.duplicates_us) for trace in traces)
     return round(duplicates / delivered, 2) if delivered else 0.0
-
-
-def _heartbeats_per_second(link_count: int) -> float:
-    return round(link_count / TICK_S, 1)
 
 
 FULL_MESH: Final = Pair(

@@ -49,7 +49,7 @@ class StepScheduler:
     def run(self, after_step: Callable[[], None]) -> None:
         """Run tasks until none is ready, and call `after_step` after each step.
 
-        Raises EndlessError if the number of steps exceeds `STEPS_MAX`.
+        Raises StepLimitError if the number of steps exceeds `STEPS_MAX`.
         """
         while ready := [index for index, (_, is_ready) in enumerate(self._tasks) if is_ready()]:
             if self.taken >= STEPS_MAX:

@@ -185,17 +185,13 @@ def _start_primary(run: PairRun, variant: Variant, queue_max: int) -> tuple[Pair
     """
     founders = tuple(f"n{number}" for number in range(1, NODES + 1))
     cluster = _start_cluster(run, variant, ArchitectureConfig("primary", founders, queue_max))
-    puts = ((_node_for_request(i), PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
+    puts = ((founders[i % NODES], PutRequest(b"probe %d" % i, b"v")) for i in range(PROBES))
     began = cluster.world.now
     cluster.send_batch(puts, at_once=QUEUE_MAX // 2)
     served_per_s = round(PROBES * SECOND / (cluster.world.now - began), 1)
     bound = f"a queue limit of {queue_max}" if queue_max else "an unbounded queue"
     cluster.log_step(f"master {founders[0]} serves {served_per_s:g} requests/s with {bound}")
     return cluster, served_per_s
-
-
-def _node_for_request(number: int) -> str:
-    return f"n{number % NODES + 1}"
 
 
 def _measure_overload(
@@ -221,9 +217,8 @@ def _measure_overload(
         result.late_offered += late
         sent_at = world.now
         request = PutRequest(b"answer %d" % result.offered, b"v")
-        world.ask(
-            _node_for_request(result.offered), request, lambda r: on_response(r, sent_at, late)
-        )
+        node = cluster.expected[result.offered % NODES]
+        world.ask(node, request, lambda response: on_response(response, sent_at, late))
 
     def on_response(response: Response, sent_at: int, late: bool) -> None:
         nonlocal open_requests
@@ -397,6 +392,7 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
     shed = _overload_pipeline(run, "shed", duration_us)
     demand = _overload_pipeline(run, "demand", duration_us)
     excess_per_s = SERVED_PER_S * (OVERLOAD - 1)
+    pipelines = (unbounded, shed, demand)
     return PairOutcome(
         wrong=_pipeline_display_metrics(unbounded),
         right=(
@@ -466,16 +462,8 @@ def run_pipeline_experiment(run: PairRun, duration_us: int = LASTING_US) -> Pair
             ),
             check(
                 "all three pipelines eventually process every accepted item",
-                (
-                    unbounded.missing_count + shed.missing_count + demand.missing_count,
-                    "==",
-                    0,
-                    "missing",
-                ),
-                of=(
-                    unbounded.produced_count + shed.produced_count + demand.produced_count,
-                    "items",
-                ),
+                (sum(pipeline.missing_count for pipeline in pipelines), "==", 0, "missing"),
+                of=(sum(pipeline.produced_count for pipeline in pipelines), "items"),
             ),
         ),
     )

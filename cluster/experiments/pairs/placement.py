@@ -223,10 +223,7 @@ def compare_key_balance(run: PairRun, key_count: int = KEYS) -> PairOutcome:
     many_tokens = [_token_imbalance(hashes, MANY, rng) for _ in range(DRAWS)]
     copies, single = DEMO.ring.replicas, cluster.node("n1").placement.ring
     several = build_ring(single.members, single.partitions, copies, DEMO.ring.load_slack)
-    ring_load, replicated_load = (
-        round(_ring_imbalance(hashes, single), 2),
-        round(_ring_imbalance(hashes, several), 2),
-    )
+    ring_load, replicated_load = (round(_ring_imbalance(hashes, r), 2) for r in (single, several))
     label = "load of the busiest node relative to the mean"
     return PairOutcome(
         wrong=(
@@ -283,9 +280,8 @@ def _token_imbalance(hashes: list[int], tokens: int, rng: Random) -> float:
         upto = bisect_right(hashes, token)
         key_counts[node] += upto - before
         before = upto
-    key_counts[circle[0][1]] += (
-        len(hashes) - before
-    )  # Keys past the last token wrap around to the first.
+    # Keys past the last token wrap around to the first.
+    key_counts[circle[0][1]] += len(hashes) - before
     return _max_over_mean(key_counts)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator
 from contextlib import contextmanager
+from itertools import cycle
 from random import Random
 from typing import Final
 from zlib import crc32
@@ -353,10 +354,7 @@ class _RollingRestartRun:
 
     def _submit_answers(self) -> None:
         """Submit an answer from a new player to every room, spreading the requests over the nodes."""
-        names = self._cluster.expected
-        self._quiz.submit_answers(
-            [(names[i % len(names)], room) for i, room in enumerate(self._rooms)]
-        )
+        self._quiz.submit_answers(list(zip(cycle(self._cluster.expected), self._rooms)))
 
     def _restart_node(self, name: str) -> None:
         cluster = self._cluster

@@ -32,7 +32,7 @@ from cluster.experiments.pairs.concurrency import (
     UnguardedRoom,
     yield_now,
 )
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
 
 PLAYERS: Final = 6
 ANSWERS: Final = 8
@@ -134,13 +134,12 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
     unguarded = run_room(UnguardedRoom, run.seed)
     actor, channels, transactional = right = [run_room(make, run.seed) for make in WAYS]
 
-    def log_result(variant: Variant, history: RoomHistory) -> None:
+    for history in (unguarded, *right):
         summary = f"{history.title}: {history.final_state.board.total} of {history.submitted} points, {history.lost_points} lost"
+        variant = "wrong" if history is unguarded else "right"
         run.note(variant, len(history.moments) * STEP_US, summary)
-
-    log_result("wrong", unguarded)
-    for history in right:
-        log_result("right", history)
+    torn_reads = sum(history.final_state.torn for history in right)
+    step_codes = zip(("steps-actor", "steps-channels", "steps-transactions"), right, strict=True)
     return PairOutcome(
         wrong=(
             Figure(
@@ -163,12 +162,7 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
                 f"of {unguarded.submitted}",
                 code="points-lost",
             ),
-            Figure(
-                "torn reads",
-                sum(history.final_state.torn for history in right),
-                "in all three designs",
-                code="torn-reads",
-            ),
+            Figure("torn reads", torn_reads, "in all three designs", code="torn-reads"),
             Figure("longest actor mailbox", actor.max_buffered, "messages", code="max-mailbox"),
             Figure(
                 "most senders blocked on channels",
@@ -182,12 +176,7 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
                 f"for {transactional.answers} answers",
                 code="retries",
             ),
-            *(
-                Figure(f"steps, {history.title}", len(history.moments), code=f"steps-{variant}")
-                for variant, history in zip(
-                    ("actor", "channels", "transactions"), right, strict=True
-                )
-            ),
+            *(Figure(f"steps, {h.title}", len(h.moments), code=code) for code, h in step_codes),
         ),
         claims=(
             check(
@@ -202,7 +191,7 @@ def run_concurrency_experiment(run: PairRun) -> PairOutcome:
             ),
             check(
                 "actor, channels, transactions: every read sees a consistent total",
-                (sum(history.final_state.torn for history in right), "==", 0, "torn reads"),
+                (torn_reads, "==", 0, "torn reads"),
                 of=(sum(history.reads for history in right), "reads"),
             ),
             check(

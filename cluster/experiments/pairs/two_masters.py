@@ -24,7 +24,7 @@ from typing import Final
 from msgspec import Struct, field
 from msgspec.structs import replace
 
-from cluster.analysis.history import ClientOperation, OperationOutcome, RunHistory
+from cluster.analysis.history import ClientOperation, RunHistory
 from cluster.analysis.masters import MasterHistory
 from cluster.analysis.measures import RunMetrics, compute_run_metrics
 from cluster.config import MS, SECOND, ArchitectureConfig, ArchitectureName
@@ -172,7 +172,7 @@ class _SplitBrainRun:
         architecture = ArchitectureConfig(kind=kind, founders=founders)
         config = replace(QUIET, architecture=architecture)
         self._masters = MasterHistory()
-        self._operations: dict[int, ClientOperation] = {}
+        self._operations: list[ClientOperation] = []
         self._terms: dict[int, set[str]] = {}
         """Masters that committed writes in each term, according to the acknowledgements."""
         self._committed = 0
@@ -185,18 +185,19 @@ class _SplitBrainRun:
         others = [name for name in founders if name != master]
         minority = (master, self._rng.choice(others))
         self._sides = (minority, tuple(name for name in others if name not in minority))
-        split_us = self._split_and_heal()
-        self.result = self._measure_result(split_us)
+        self._split_at = self._healed_at = 0
+        self._split_and_heal()
+        self.result = self._measure_result()
 
-    def _split_and_heal(self) -> tuple[int, int]:
-        """Partition the cluster and heal it while clients write. Return the times of both events."""
+    def _split_and_heal(self) -> None:
+        """Partition the cluster and heal it while clients write. Record the times of both events."""
         cluster, world = self._cluster, self._cluster.world
         for side in range(len(self._sides)):
             self._write(side)
         cluster.run(BEFORE_US)
         minority, majority = self._sides
         world.network.partition(tuple(map(NodeId, minority)), tuple(map(NodeId, majority)))
-        split_at = world.now
+        self._split_at = world.now
         cluster.log_step(
             f"{' '.join(minority)} are partitioned from {' '.join(majority)}; clients write on both sides"
         )
@@ -204,15 +205,14 @@ class _SplitBrainRun:
         leaders = [node.name for node in cluster.running() if node.policy.rule().leads]
         cluster.log_step(f"active masters after {SPLIT_US / SECOND:g} s: {' '.join(leaders)}")
         world.network.heal()
-        healed_at = world.now
+        self._healed_at = world.now
         cluster.run(AFTER_US)
         self._writing = False
-        all_ended = lambda: all(operation.ended for operation in self._operations.values())  # noqa: E731
+        all_ended = lambda: all(operation.ended for operation in self._operations)  # noqa: E731
         cluster.wait(all_ended, RESPONSE_TIMEOUT_US, "every write has a response")
         cluster.wait(cluster.has_one_master, AGREED_WITHIN_US, "all nodes follow one master again")
         cluster.wait_until_stable()
         cluster.log_step("the partition has healed, and all nodes follow one master")
-        return split_at, healed_at
 
     def _write(self, side: int) -> None:
         """Write a new key from a client on one side of the network partition. Also schedule that
@@ -225,42 +225,29 @@ class _SplitBrainRun:
         number = len(self._operations) + 1
         node = self._rng.choice(self._sides[side])
         key, value = f"answer {number}", f"of {node}"  # verbatim
-        self._operations[number] = ClientOperation(
-            number, side, "write", key, world.now, value=value, node=NodeId(node)
-        )
+        op = ClientOperation(number, side, "write", key, world.now, value=value, node=NodeId(node))
+        self._operations.append(op)
         request = PutRequest(key.encode(), value.encode())
-        world.ask(node, request, lambda response: self._on_response(number, response))
+        world.ask(node, request, lambda response: self._on_response(op, response))
 
-    def _on_response(self, number: int, response: Response) -> None:
-        outcome: OperationOutcome = "maybe"
-        match response:
-            case WriteResponse(outcome="ok", context=context):
-                outcome = "ok"
-                # An actor such as "n1.2.0" means that n1 wrote as master of term 2 (see
-                # `WriteStamp`).
-                for actor in context:
-                    master, term, _ = actor.rsplit(".", 2)
-                    self._terms.setdefault(int(term, 16), set()).add(master)
-                    self._committed += 1
-            case Refusal():
-                outcome = "failed"
-            case _:
-                pass
-        operation = self._operations[number]
-        ended_at = self._cluster.world.now
-        self._operations[number] = replace(operation, ended=ended_at, outcome=outcome)
+    def _on_response(self, op: ClientOperation, response: Response) -> None:
+        op.ended = self._cluster.world.now
+        if isinstance(response, Refusal):
+            op.outcome = "failed"
+        elif isinstance(response, WriteResponse) and response.outcome == "ok":
+            op.outcome = "ok"
+            # An actor such as "n1.2.0" means that n1 wrote as master of term 2 (see `WriteStamp`).
+            for actor in response.context:
+                master, term, _ = actor.rsplit(".", 2)
+                self._terms.setdefault(int(term, 16), set()).add(master)
+                self._committed += 1
 
-    def _measure_result(self, split_interval_us: tuple[int, int]) -> SplitBrainResult:
+    def _measure_result(self) -> SplitBrainResult:
         """Read every key back, and measure the losses and the availability of each side."""
-        cluster, operations = self._cluster, tuple(self._operations.values())
+        cluster, operations = self._cluster, tuple(self._operations)
         requests = (("n1", GetRequest(operation.key.encode())) for operation in operations)
-        final = {
-            operation.key: response.values
-            for operation, response in zip(
-                operations, cluster.send_batch(requests, "keys read"), strict=True
-            )
-            if response.values is not None
-        }
+        reads = zip(operations, cluster.send_batch(requests, "keys read"), strict=True)
+        final = {op.key: read.values for op, read in reads if read.values is not None}
         cluster.log_step(
             f"the final read returns a result for {len(final):,} of {len(operations):,} keys"
         )
@@ -270,12 +257,11 @@ class _SplitBrainRun:
             committers=max(map(len, self._terms.values()), default=0),
             committed=self._committed,
         )
-        split_at, healed_at = split_interval_us
         for operation in operations:
-            if split_at <= operation.invoked < healed_at:
+            if self._split_at <= operation.invoked < self._healed_at:
                 side = result.large if operation.client else result.small
                 side.tried += 1
-                side.acknowledged += operation.outcome == "ok" and operation.ended < healed_at
+                side.acknowledged += operation.outcome == "ok" and operation.ended < self._healed_at
         return result
 
 

@@ -91,11 +91,9 @@ def compare_failure_detector_load(run: PairRun) -> PairOutcome:
 
 
 def _load_growth_factor(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> float:
-    return (
-        round(large_cluster.rate_per_node / small_cluster.rate_per_node, 2)
-        if small_cluster.messages
-        else 0.0
-    )
+    if not small_cluster.messages:
+        return 0.0
+    return round(large_cluster.rate_per_node / small_cluster.rate_per_node, 2)
 
 
 def _load_metrics(small_cluster: ProbeLoad, large_cluster: ProbeLoad) -> tuple[Figure, ...]:
@@ -168,20 +166,20 @@ def _start_all_to_all_pings(cluster: PairCluster) -> None:
 
 def _count_power_cut_detectors(cluster: PairCluster) -> int:
     """Cut the power of the last node, and return the number of nodes that detect the failure."""
-    beliefs = SuspicionRecorder(cluster.world)
+    recorder = SuspicionRecorder(cluster.world)
     lost = NodeId(cluster.expected[-1])
     cluster.kill(lost, silent=True)
     cluster.log_step(f"the host of {lost} loses power")
     others = len(cluster.expected)
     elapsed_us = cluster.wait(
-        lambda: len(beliefs.marked_dead_times(lost)) >= others,
+        lambda: len(recorder.marked_dead_times(lost)) >= others,
         FOUND_WITHIN_US,
         "all nodes detect the failure",
     )
     cluster.log_step(
         f"all {others} other nodes detect the failure within {elapsed_us / SECOND:.1f} s"
     )
-    return len(beliefs.marked_dead_times(lost))
+    return len(recorder.marked_dead_times(lost))
 
 
 ASKING_ALL: Final = Pair(

@@ -90,6 +90,10 @@ def compare_detection_times(run: PairRun) -> PairOutcome:
     suspicion_s = in_seconds(QUIET.membership.suspicion_min_us)
     survivors = (NODES - 1, "survivors")
     verdicts = ((NODES - 1) * len(silent), "detections")
+    crash_s = in_seconds(adaptive[KILL].last_us)
+    firsts, lasts = [time.first_us for time in silent], [time.last_us for time in silent]
+    spread_ms = max(max(firsts) - min(firsts), max(lasts) - min(lasts)) // MS
+    deadline_s = in_seconds(UNRESPONSIVE_DETECTION_US)
     return PairOutcome(
         wrong=_detection_metrics(uniform),
         right=_detection_metrics(adaptive),
@@ -101,53 +105,27 @@ def compare_detection_times(run: PairRun) -> PairOutcome:
             ),
             check(
                 "refused connection: all nodes detect a crash quickly",
-                (
-                    in_seconds(adaptive[KILL].last_us),
-                    "<=",
-                    in_seconds(CRASH_DETECTION_US),
-                    "s to the last detection",
-                ),
+                (crash_s, "<=", in_seconds(CRASH_DETECTION_US), "s to the last detection"),
                 of=survivors,
             ),
             check(
                 "pause, partition, power loss: the full suspicion period applies",
-                (
-                    in_seconds(min(time.first_us for time in silent)),
-                    ">=",
-                    suspicion_s,
-                    "s to the first detection",
-                ),
+                (in_seconds(min(firsts)), ">=", suspicion_s, "s to the first detection"),
                 of=verdicts,
             ),
             check(
                 "pause, partition, power loss: detection takes equally long",
-                (
-                    _detection_time_range_us(silent) // MS,
-                    "<=",
-                    QUIET.membership.gossip_period_us // MS,
-                    "ms difference",
-                ),
+                (spread_ms, "<=", QUIET.membership.gossip_period_us // MS, "ms difference"),
                 of=verdicts,
             ),
             check(
                 "pause, partition, power loss: all nodes detect the failure",
-                (
-                    in_seconds(max(time.last_us for time in silent)),
-                    "<=",
-                    in_seconds(UNRESPONSIVE_DETECTION_US),
-                    "s to the last detection",
-                ),
+                (in_seconds(max(lasts)), "<=", deadline_s, "s to the last detection"),
                 of=verdicts,
             ),
         ),
         quoted=(ERLANG,),
     )
-
-
-def _detection_time_range_us(times: list[DetectionTime]) -> int:
-    """Return the largest difference in detection time between the given kinds of failure."""
-    firsts, lasts = [time.first_us for time in times], [time.last_us for time in times]
-    return max(max(firsts) - min(firsts), max(lasts) - min(lasts))
 
 
 def _detection_metrics(times: dict[str, DetectionTime]) -> tuple[Figure, ...]:
@@ -171,17 +149,17 @@ def _measure_detection_times(
     for kind, text in SILENCES.items():
         cluster = PairCluster(run, variant, NODES, config)
         cluster.run(SECOND + phase)
-        beliefs = SuspicionRecorder(cluster.world)
+        recorder = SuspicionRecorder(cluster.world)
         fault_at = cluster.world.now
         cluster.expected.remove(SILENT)
         _inject_failure(kind, cluster)
         cluster.log_step(text)
         cluster.wait(
-            lambda b=beliefs: len(b.marked_dead_times(SILENT)) >= NODES - 1,
+            lambda b=recorder: len(b.marked_dead_times(SILENT)) >= NODES - 1,
             KNOWN_WITHIN_US,
             f"all other nodes mark {SILENT} as dead",
         )
-        detected_at = beliefs.marked_dead_times(SILENT)
+        detected_at = recorder.marked_dead_times(SILENT)
         time = times[kind] = DetectionTime(min(detected_at) - fault_at, max(detected_at) - fault_at)
         cluster.log_step(
             f"the first node marks {SILENT} as dead after {in_seconds(time.first_us):g} s, "

@@ -147,16 +147,16 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
                 moved += 1
 
     world.persist_watchers.append(on_disk_write)
-    beliefs = SuspicionRecorder(world)
+    recorder = SuspicionRecorder(world)
     before = cluster.node(STOPPED).members.own_claim.incarnation
     stopped_at = world.now
     world.pause(STOPPED)
     cluster.log_step(f"{STOPPED} is paused")
     cluster.run(PAUSE_US)
-    if dead := beliefs.marked_dead_times(STOPPED):
+    if dead := recorder.marked_dead_times(STOPPED):
         cluster.log_step(f"{len(dead)} of {NODES - 1} nodes have declared {STOPPED} dead")
     else:
-        suspects = beliefs.count_suspecting_nodes(STOPPED)
+        suspects = recorder.count_suspecting_nodes(STOPPED)
         cluster.log_step(
             f"{suspects} of {NODES - 1} nodes suspect {STOPPED}; no node has declared it dead"
         )
@@ -165,13 +165,13 @@ def _measure_pause(cluster: PairCluster, seed: int) -> PauseResult:
     cluster.run(AFTER_US)
     cluster.wait_until_stable()
     cluster.log_step(f"all nodes see {STOPPED} as alive; {moved} replicas have moved")
-    dead = beliefs.marked_dead_times(STOPPED)
+    dead = recorder.marked_dead_times(STOPPED)
     return PauseResult(
-        suspected_by=beliefs.count_suspecting_nodes(STOPPED),
+        suspected_by=recorder.count_suspecting_nodes(STOPPED),
         dead_at=len(dead),
         dead_after_us=min(dead) - stopped_at if dead else 0,
         incarnations=cluster.node(STOPPED).members.own_claim.incarnation - before,
-        ring_changes=beliefs.ring_changes,
+        ring_changes=recorder.ring_changes,
         moved=moved,
         copies=copies,
     )

@@ -16,9 +16,9 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.config import SECOND
+from cluster.config import SECOND, MembershipConfig
 from cluster.experiments.pairs.harness import NODES, QUIET, PairCluster, SuspicionRecorder
-from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, check
+from cluster.experiments.pairs.model import Figure, Pair, PairOutcome, PairRun, Variant, check
 from cluster.facts import Fact, ProbeMissed
 from cluster.messages import Ack, Packet
 from cluster.sim.simulator import Host
@@ -55,13 +55,9 @@ def run_broken_link_experiment(run: PairRun) -> PairOutcome:
     only directly with also pinging through other nodes. The direct case runs both with and without
     a suspicion period.
     """
-    direct = _measure_broken_link(
-        PairCluster(run, "wrong", NODES, replace(QUIET, membership=AT_ONCE))
-    )
-    with_suspicion = _measure_broken_link(
-        PairCluster(run, "wrong", NODES, replace(QUIET, membership=ALONE))
-    )
-    indirect = _measure_broken_link(PairCluster(run, "right", NODES))
+    direct = _measure_broken_link(run, "wrong", AT_ONCE)
+    with_suspicion = _measure_broken_link(run, "wrong", ALONE)
+    indirect = _measure_broken_link(run, "right", ASKING)
     possible_deaths = (2 * (NODES - 1), "observer-node pairs")
     missed = (indirect.missed, "pings missed")
     return PairOutcome(
@@ -133,17 +129,17 @@ def _broken_link_metrics(result: BrokenLinkResult) -> tuple[Figure, ...]:
     )
 
 
-def _measure_broken_link(cluster: PairCluster) -> BrokenLinkResult:
+def _measure_broken_link(
+    run: PairRun, variant: Variant, config: MembershipConfig
+) -> BrokenLinkResult:
+    cluster = PairCluster(run, variant, NODES, replace(QUIET, membership=config))
     result = BrokenLinkResult()
     cluster.run(SECOND)
-    beliefs = SuspicionRecorder(cluster.world)
+    recorder = SuspicionRecorder(cluster.world)
 
     def on_fact(fact: Fact) -> None:
-        match fact.payload:
-            case ProbeMissed(target) if {fact.node, target} == set(ENDS):
-                result.missed += 1
-            case _:
-                pass
+        if isinstance(fact.payload, ProbeMissed) and {fact.node, fact.payload.target} == set(ENDS):
+            result.missed += 1
 
     def on_packet(host: Host, packet: Packet) -> None:
         body = packet.body
@@ -160,15 +156,14 @@ def _measure_broken_link(cluster: PairCluster) -> BrokenLinkResult:
     before = _sum_incarnations(cluster)
     first, second = ENDS
     cluster.world.network.cut(first, second)
-    membership = cluster.world.config.membership
-    helpers = membership.indirect_probes
+    helpers = config.indirect_probes
     probe_description = f"{helpers} indirect probes" if helpers else "direct probes only"
-    suspicion_s = membership.suspicion_min_us / SECOND
+    suspicion_s = config.suspicion_min_us / SECOND
     grace = f"{suspicion_s:g} s to refute" if suspicion_s else "no suspicion period"
     cluster.log_step(f"the link between {first} and {second} is cut; {probe_description}, {grace}")
     cluster.run(LASTING_US)
-    result.suspicions = beliefs.accused
-    result.dead_at = sum(len(beliefs.marked_dead_times(end)) for end in ENDS)
+    result.suspicions = recorder.accused
+    result.dead_at = sum(len(recorder.marked_dead_times(end)) for end in ENDS)
     result.refuted = _sum_incarnations(cluster) - before
     cluster.log_step(
         f"after {LASTING_US / SECOND:g} s: {result.suspicions} suspicions, "

@@ -13,6 +13,7 @@ differing leaves, and the records sent. Leaf sizes are counted on the disks.
 from __future__ import annotations
 
 from collections import Counter
+from itertools import cycle
 from random import Random
 from typing import Final
 
@@ -187,17 +188,13 @@ class _BackupRestoreExperiment:
         that the new value replaces the old one instead of becoming a sibling.
         """
         cluster, nodes = self._cluster, self._cluster.expected
-        reads = cluster.send_batch(
-            (nodes[i % NODES], GetRequest(key)) for i, key in enumerate(keys)
-        )
+        reads = cluster.send_batch(zip(cycle(nodes), map(GetRequest, keys)))
         contexts = [
             answer.response.versions.context if isinstance(answer.response, ReadResponse) else {}
             for answer in reads
         ]
-        cluster.write(
-            (nodes[i % NODES], PutRequest(key, value, context=context))
-            for i, (key, context) in enumerate(zip(keys, contexts, strict=True))
-        )
+        puts = (PutRequest(key, value, context=c) for key, c in zip(keys, contexts, strict=True))
+        cluster.write(zip(cycle(nodes), puts))
         cluster.run(SECOND)
 
     def _receive(self, _host: Host, packet: Packet) -> None:

@@ -10,7 +10,7 @@ The writes start at the moment of the kill, before any node has detected it.
 
 from __future__ import annotations
 
-from itertools import islice
+from itertools import cycle, islice
 from random import Random
 from typing import Final
 
@@ -133,11 +133,8 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
 
     def on_fact(fact: Fact) -> None:
         nonlocal delivered
-        match fact.payload:
-            case HintsDelivered(target, count) if target == owner:
-                delivered += count
-            case _:
-                pass
+        if isinstance(fact.payload, HintsDelivered) and fact.payload.target == owner:
+            delivered += fact.payload.delivered
 
     def count_pending_hints() -> int:
         """Return how many hinted writes the running nodes still store for the node that was killed."""
@@ -150,12 +147,8 @@ def _write_without_owner(run: PairRun, variant: Variant, primary_quorum: int) ->
         f"all {primary_quorum} replicas required" if primary_quorum else "sloppy quorum, W=2"
     )
     cluster.log_step(f"{owner} is killed; clients write {KEYS} keys that it owns ({description})")
-    names = list(cluster.expected)
-    puts = (
-        (names[i % len(names)], PutRequest(key, b"v" + key, pw=primary_quorum))
-        for i, key in enumerate(keys)
-    )
-    answers = cluster.send_batch(puts, at_once=KEYS)
+    puts = (PutRequest(key, b"v" + key, pw=primary_quorum) for key in keys)
+    answers = cluster.send_batch(zip(cycle(cluster.expected), puts), at_once=KEYS)
     acknowledged = sum(answer.written for answer in answers)
     cluster.log_step(f"{acknowledged} of {KEYS} writes are acknowledged")
     world.run(max(world.now, killed_at + DOWN_US))

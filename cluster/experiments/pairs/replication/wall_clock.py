@@ -14,7 +14,8 @@ if every node returns it at the end.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from functools import partial
+from itertools import count
 from typing import Final
 
 from msgspec import Struct
@@ -102,8 +103,7 @@ class _SetAddingClient:
     """A client that adds elements to the set through one node, one request at a time."""
 
     def __init__(self, cluster: PairCluster, node: str, key: bytes, *, reads: bool) -> None:
-        self._cluster = cluster
-        self._node = node
+        self._send = partial(cluster.world.ask, node)
         self._key = key
         self._reads_first = reads
         self._remaining = [f"{node}.{number:02d}" for number in range(ADDITIONS_PER_CLIENT, 0, -1)]
@@ -134,11 +134,6 @@ class _SetAddingClient:
         if isinstance(response, WriteResponse) and response.outcome == "ok":
             self.acknowledged.append(element)
         self.add_next_element()
-
-    def _send(
-        self, request: GetRequest | UpdateRequest, on_response: Callable[[Response], None]
-    ) -> None:
-        self._cluster.world.ask(self._node, request, on_response)
 
 
 def _parse_set_elements(response: Response) -> list[str]:
@@ -174,9 +169,7 @@ def _measure_set_additions(run: PairRun, variant: Variant, *, ahead_us: int) -> 
     cluster.run(QUIET_US)
     answers = cluster.send_batch((node, GetRequest(key)) for node in cluster.expected)
     final_sets = [set(_parse_set_elements(answer.response)) for answer in answers]
-    survivors = [
-        element for element in acknowledged if all(element in elements for elements in final_sets)
-    ]
+    survivors = set(acknowledged).intersection(*final_sets)
     cluster.log_step(f"{len(survivors)} of the additions are readable through every node")
     return AdditionsResult(
         acknowledged=len(acknowledged),
@@ -199,10 +192,8 @@ def _key_on_skewed_node(cluster: PairCluster) -> bytes:
     writes to the key with its own clock.
     """
     placement, partitions = cluster.node(FAST).placement, cluster.world.config.ring.partitions
-    number = 1
-    while not placement.owns(partition_of(b"team %d" % number, partitions)):
-        number += 1
-    return b"team %d" % number
+    keys = (b"team %d" % number for number in count(1))
+    return next(key for key in keys if placement.owns(partition_of(key, partitions)))
 
 
 WALL_CLOCK: Final = Pair(

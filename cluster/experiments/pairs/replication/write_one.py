@@ -123,14 +123,9 @@ def _measure_disk_loss(
     )
     retry_keys = [key for key in values if key not in written]
     if retry_keys:
-        puts = zip(
-            cycle(others),
-            (PutRequest(key, values[key], w=write_quorum) for key in retry_keys),
-            strict=False,
-        )
-        for key, answer in zip(
-            retry_keys, cluster.send_batch(puts, at_once=key_count), strict=True
-        ):
+        retries = (PutRequest(key, values[key], w=write_quorum) for key in retry_keys)
+        answers = cluster.send_batch(zip(cycle(others), retries), at_once=key_count)
+        for key, answer in zip(retry_keys, answers, strict=True):
             if answer.written:
                 written[key] = first_attempts[key].took_us + answer.took_us
         cluster.log_step(
