@@ -50,6 +50,10 @@ ProgressCallback = Callable[[str], None]
 """Callback that receives progress messages."""
 
 
+Frame = tuple[bytes, bytes]
+"""The type byte and the body of a frame."""
+
+
 class WorkerDiedError(Exception):
     """A worker exited before it responded. Its own error message is on standard error."""
 
@@ -267,21 +271,23 @@ def limit_cpu_time(cpu_seconds: int) -> None:
         resource.setrlimit(resource.RLIMIT_CPU, (cpu_seconds, hard_limit))
 
 
-def load_handler(function: str, tell: ProgressCallback) -> Callable[[bytes], tuple[bytes, bytes]]:
+def load_handler(function: str, tell: ProgressCallback) -> Callable[[bytes], Frame]:
     """Import `function`, and return a function that converts a request to a frame's type and body.
 
-    The annotation of the function's first parameter is the request type. A `tell` parameter
-    receives the progress callback. If `function` names a class, the `answer` method of a single
-    instance handles all requests.
+    The annotation of the function's first parameter is the request type. An `on_progress`
+    parameter receives the progress callback, and so does `tell`, its name in earlier releases. If
+    `function` names a class, one instance handles all requests, with `handle_command` or `answer`.
     """
     module, _, name = function.partition(":")
-    target = getattr(import_module(module), name)
-    handler: Callable[..., object] = target().answer if isinstance(target, type) else target
+    handler: Any = getattr(import_module(module), name)
+    if isinstance(handler, type):
+        instance: Any = handler()
+        handler = getattr(instance, "handle_command", None) or instance.answer
     hints = get_type_hints(handler)
     decode = msgspec.msgpack.Decoder(next(iter(hints.values()))).decode
-    extra_arguments: dict[str, Any] = {"tell": tell} if "tell" in hints else {}
+    extra_arguments = {keyword: tell for keyword in ("on_progress", "tell") if keyword in hints}
 
-    def respond(request: bytes) -> tuple[bytes, bytes]:
+    def respond(request: bytes) -> Frame:
         try:
             return ANSWER, msgspec.msgpack.encode(handler(decode(request), **extra_arguments))
         except WorkFailedError as error:
@@ -295,7 +301,7 @@ def serve(function: str, cpu_seconds: int = 0) -> None:
     requests: SimpleQueue[bytes] = SimpleQueue()
     # Start this before the slow imports, so that the worker exits promptly if its parent does.
     Thread(target=_read_requests, args=(requests,), name="parent", daemon=True).start()
-    respond = load_handler(function, _send_progress)
+    respond = load_handler(function, lambda text: _send_frame(PROGRESS, text.encode()))
     reduce_gc_frequency()
     if cpu_seconds:
         limit_cpu_time(cpu_seconds)
@@ -311,10 +317,6 @@ def _read_requests(requests: SimpleQueue[bytes]) -> None:
     os._exit(ORPHANED)
 
 
-def _send_progress(text: str) -> None:
-    _send_frame(PROGRESS, text.encode())
-
-
 def _send_frame(kind: bytes, body: bytes) -> None:
     try:
         _write_frame(sys.stdout.buffer, kind, body)
@@ -328,7 +330,7 @@ def _write_frame(sink: IO[bytes], kind: bytes, body: bytes) -> None:
     sink.flush()
 
 
-def _read_frame(source: IO[bytes]) -> tuple[bytes, bytes] | None:
+def _read_frame(source: IO[bytes]) -> Frame | None:
     """Read one frame and return its type and body, or None at the end of the stream."""
     head = source.read(HEAD)
     if len(head) < HEAD:

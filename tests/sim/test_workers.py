@@ -6,6 +6,7 @@ import subprocess
 import sys
 import time
 
+import msgspec
 import pytest
 from msgspec import Struct
 
@@ -18,6 +19,7 @@ from cluster.sim.workers import (
     WorkerPool,
     WorkerProcess,
     WorkFailedError,
+    load_handler,
 )
 
 HERE = "tests.sim.test_workers"
@@ -33,6 +35,10 @@ def add(order: Sum, tell: ProgressCallback) -> int:
     for term in order.terms:
         tell(f"adds {term}")
     return sum(order.terms)
+
+
+def echo(text: str, on_progress: ProgressCallback) -> None:
+    on_progress(text)
 
 
 class Total:
@@ -54,10 +60,10 @@ def die(code: int) -> int:
 
 
 def test_worker_reports_progress_before_its_response() -> None:
-    worker, told = WorkerProcess[Sum, int](f"{HERE}:add", int), list[str]()
+    worker, messages = WorkerProcess[Sum, int](f"{HERE}:add", int), list[str]()
     try:
-        assert worker.request(Sum([1, 2]), told.append) == 3
-        assert told == ["adds 1", "adds 2"]
+        assert worker.request(Sum([1, 2]), messages.append) == 3
+        assert messages == ["adds 1", "adds 2"]
         with pytest.raises(WorkFailedError, match="nothing to add"):
             worker.request(Sum([]))
         assert worker.request(Sum([4])) == 4, "a failure is an answer"
@@ -101,3 +107,9 @@ def test_worker_exits_with_its_parent_even_when_busy(busy: bool) -> None:
             worker.stdin.write(b"\0\0\0\x01q\x64")  # Request 100 seconds of work.
         worker.stdin.close()
         assert worker.wait(20) == ORPHANED
+
+
+def test_progress_callback_is_also_passed_as_on_progress() -> None:
+    messages: list[str] = []
+    load_handler(f"{HERE}:echo", messages.append)(msgspec.msgpack.encode("hello"))
+    assert messages == ["hello"]
