@@ -31,7 +31,7 @@ POLL_INTERVAL_US: Final = 20 * MS
 RESPONSE_TIMEOUT_US: Final = 10 * SECOND
 """Timeout for one request. It is longer than any deadline within a node."""
 CONCURRENT_REQUESTS: Final = 64
-"""Default number of concurrent requests in `ask_all`."""
+"""Default number of concurrent requests in `send_requests`."""
 
 
 class NotReachedError(Exception):
@@ -153,11 +153,9 @@ class SimulatedCluster:
         """
         ring = self.running()[0].placement.ring
         partition = partition_of(key, ring.partitions)
-        versions_by_owner: dict[NodeId, Versions | None] = {}
-        for owner in ring.owners[partition]:
-            record = self.world.hosts[owner].disk.record(partition, key)
-            versions_by_owner[owner] = record.versions if record is not None else None
-        return versions_by_owner
+        hosts = self.world.hosts
+        records = {name: hosts[name].disk.record(partition, key) for name in ring.owners[partition]}
+        return {name: record.versions if record else None for name, record in records.items()}
 
     def divergent_keys(self, keys: Iterable[bytes]) -> list[bytes]:
         """Return those of the given keys whose replicas are not identical."""

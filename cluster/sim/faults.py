@@ -85,6 +85,7 @@ def nodes_allowed_to_lose_data(options: WorldOptions) -> tuple[str, ...]:
 
 Drawn = tuple[str, tuple[str, ...], int]
 """A fault's (subject, peers, amount). An empty subject means that no node is eligible."""
+_ArgumentChooser = Callable[[WorldOptions, Random, int], Drawn]
 
 
 def random_node(options: WorldOptions, rng: Random) -> str:
@@ -110,12 +111,9 @@ def _random_cut_args(options: WorldOptions, rng: Random, _next_node: int) -> Dra
     return a, (b,), int(rng.random() < 0.4)
 
 
-def _random_loss_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    return random_node(options, rng), (), rng.randint(50, 900)
-
-
-def _random_delay_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    return random_node(options, rng), (), rng.randint(2, 400) * MS
+def _random_amount_chooser(low: int, high: int, unit: int = 1) -> _ArgumentChooser:
+    """Return a function that chooses a node, and an amount from `low` to `high` units."""
+    return lambda options, rng, _: (random_node(options, rng), (), rng.randint(low, high) * unit)
 
 
 def _random_data_loss_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
@@ -127,14 +125,6 @@ def _random_data_loss_args(options: WorldOptions, rng: Random, _next_node: int) 
 def _random_corruption_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
     subject, peers, _ = _random_data_loss_args(options, rng, _next_node)
     return subject, peers, rng.randint(1, 5)
-
-
-def _random_slow_disk_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    return random_node(options, rng), (), rng.randint(5, 400) * MS
-
-
-def _random_clock_skew_args(options: WorldOptions, rng: Random, _next_node: int) -> Drawn:
-    return random_node(options, rng), (), rng.randint(-5_000, 5_000) * MS
 
 
 def _new_node_args(_options: WorldOptions, _rng: Random, next_node: int) -> Drawn:
@@ -372,11 +362,7 @@ class FaultEpisodeInjector:
         others = [n for n in self.expected if n != name and world.host(n).running]
         if others:
             recipient = self._rng.choice(others)
-            world.ask(
-                recipient,
-                ForgetCommand((name,)),
-                lambda response: self._on_forget_response(name, response),
-            )
+            world.ask(recipient, ForgetCommand((name,)), partial(self._on_forget_response, name))
         world.after(REVIVE_US, lambda: self._request_forget(episode))
 
     def _on_forget_response(self, name: str, response: Response | None) -> None:
@@ -417,19 +403,14 @@ class FaultEpisodeInjector:
             self._world.after((behind + 1) * EPOCH_US, lambda: self._start_if_down(name))
             return
         others = tuple(other for other in self.expected if other != name)
-        if host.halted is not None and host.halted.older_copy:
-            self._mark_for_restored_start(name)
+        is_outdated = host.halted is not None and host.halted.older_copy
+        if is_outdated and self._world.config.architecture.kind == "majority":
+            # An operator passes `--restored` after a node rejects its data directory as outdated.
+            self._restored[name] = host.disk.commits
         self._world.start(name, others, restored=self._restored.get(name) == host.disk.commits)
         if host.node is not None:  # A node can refuse to start.
             self._emit_process_state(name, "running")
         self._update_pause(name)
-
-    def _mark_for_restored_start(self, name: str) -> None:
-        """Arrange for a node to start with `--restored` next time. This imitates what an operator
-        does after a node rejects its data directory as out of date.
-        """
-        if self._world.config.architecture.kind == "majority":
-            self._restored[name] = self._world.host(name).disk.commits
 
     def _start_if_down(self, name: str) -> None:
         if self._world.host(name).node is None and not self._down.get(name):
@@ -573,8 +554,8 @@ class FaultEpisodeInjector:
             for loss in self.losses
         )
 
-    def _emit_injected(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
-        self._world.emit(FaultInjected(kind, NodeId(subject), peers))
+    def _emit_injected(self, kind: FaultKind, subject: str) -> None:
+        self._world.emit(FaultInjected(kind, NodeId(subject), ()))
 
     def _emit_healed(self, kind: FaultKind, subject: str, peers: tuple[NodeId, ...] = ()) -> None:
         self._world.emit(FaultHealed(kind, NodeId(subject), peers))
@@ -587,7 +568,7 @@ class FaultEpisodeInjector:
 class FaultHandlers(Struct, frozen=True):
     """The functions that generate, inject and heal one kind of fault."""
 
-    draw: Callable[[WorldOptions, Random, int], Drawn]
+    draw: _ArgumentChooser
     """Chooses the target and parameter. The third argument is the number for a new node's name."""
     begin: Callable[[FaultEpisodeInjector, Episode], None]
     end: Callable[[FaultEpisodeInjector, Episode], None]
@@ -598,31 +579,23 @@ def _no_heal(_injector: FaultEpisodeInjector, _episode: Episode) -> None:
 
 
 _Injector = FaultEpisodeInjector
+_LINK_ACTIONS: Final = (_Injector.inject_link_fault, _Injector.heal_link_fault)
+_DISK_ACTIONS: Final = (_Injector.inject_disk_fault, _Injector.heal_disk_fault)
 SIMULATED_FAULTS: Final[dict[LastingFault, FaultHandlers]] = {
     "kill": FaultHandlers(_random_kill_args, _Injector.kill, _Injector.restart),
     "pause": FaultHandlers(_random_node_args, _Injector.pause, _Injector.resume),
-    "partition": FaultHandlers(
-        _random_partition_args, _Injector.inject_link_fault, _Injector.heal_link_fault
-    ),
-    "cut": FaultHandlers(_random_cut_args, _Injector.inject_link_fault, _Injector.heal_link_fault),
-    "isolate": FaultHandlers(
-        _random_node_args, _Injector.inject_link_fault, _Injector.heal_link_fault
-    ),
-    "loss": FaultHandlers(
-        _random_loss_args, _Injector.inject_link_fault, _Injector.heal_link_fault
-    ),
-    "delay": FaultHandlers(
-        _random_delay_args, _Injector.inject_link_fault, _Injector.heal_link_fault
-    ),
+    "partition": FaultHandlers(_random_partition_args, *_LINK_ACTIONS),
+    "cut": FaultHandlers(_random_cut_args, *_LINK_ACTIONS),
+    "isolate": FaultHandlers(_random_node_args, *_LINK_ACTIONS),
+    "loss": FaultHandlers(_random_amount_chooser(50, 900), *_LINK_ACTIONS),
+    "delay": FaultHandlers(_random_amount_chooser(2, 400, MS), *_LINK_ACTIONS),
     "wipe": FaultHandlers(_random_data_loss_args, _Injector.wipe, _Injector.restart),
     "rot": FaultHandlers(_random_corruption_args, _Injector.corrupt_records, _no_heal),
-    "slow disk": FaultHandlers(
-        _random_slow_disk_args, _Injector.inject_disk_fault, _Injector.heal_disk_fault
+    "slow disk": FaultHandlers(_random_amount_chooser(5, 400, MS), *_DISK_ACTIONS),
+    "full disk": FaultHandlers(_random_node_args, *_DISK_ACTIONS),
+    "skew": FaultHandlers(
+        _random_amount_chooser(-5_000, 5_000, MS), _Injector.skew_clock, _Injector.heal_clock
     ),
-    "full disk": FaultHandlers(
-        _random_node_args, _Injector.inject_disk_fault, _Injector.heal_disk_fault
-    ),
-    "skew": FaultHandlers(_random_clock_skew_args, _Injector.skew_clock, _Injector.heal_clock),
     "join": FaultHandlers(_new_node_args, _Injector.join, _Injector.remove_joined_node),
     "leave": FaultHandlers(_random_node_args, _Injector.leave, _Injector.restart),
     "forget": FaultHandlers(_random_data_loss_args, _Injector.forget, _Injector.restart),

@@ -97,10 +97,7 @@ class Network:
     def partition(self, *groups: tuple[NodeId, ...]) -> None:
         """Cut every link between different groups. Hosts in no group keep their links."""
         side = {name: index for index, group in enumerate(groups) for name in group}
-        for a in side:
-            for b in side:
-                if side[a] != side[b]:
-                    self._cuts.add((a, b))
+        self._cuts.update((a, b) for a in side for b in side if side[a] != side[b])
 
     def set_link_delay(self, a: NodeId, b: NodeId, late_us: int) -> None:
         """Delay all traffic from `a` to `b` by `late_us` microseconds."""

@@ -73,11 +73,8 @@ class RoomWorkload(Struct, frozen=True):
         determines how its state is preserved.
         """
         rooms: list[SimulatedRoom] = []
+        special: dict[int, Keep] = {HEIR_ROOM_PERIOD - 2: "heir", HEIR_ROOM_PERIOD - 1: "memory"}
         for number in range(1, self.count + 1):
-            special: dict[int, Keep] = {
-                HEIR_ROOM_PERIOD - 2: "heir",
-                HEIR_ROOM_PERIOD - 1: "memory",
-            }
             retention = special.get(number % HEIR_ROOM_PERIOD, "checkpoint")
             closes = number % CLOSING_ROOM_PERIOD == CLOSING_ROOM_PERIOD - 1
             rooms.append(SimulatedRoom(f"room-{number}", retention, closes))

@@ -8,6 +8,7 @@ failures that users reported for other process registries.
 from __future__ import annotations
 
 from collections.abc import Callable
+from itertools import chain
 from random import Random
 from typing import Final
 
@@ -62,21 +63,12 @@ def _clock_jump_faults(options: WorldOptions, rng: Random) -> list[Episode]:
         skew_duration = rng.randint(4 * SECOND, 15 * SECOND)
         step = max(step, BACKWARD_STEP_MAX_US)
         episodes.append(Episode(0, "skew", at, skew_duration, name, (), step))
-        episodes += [
-            _episode(
-                "kill", begins + rng.randint(0, SECOND), rng.randint(100 * MS, 3 * SECOND), name
-            )
-            for begins in (at, at + skew_duration)
-        ]
+        for changed_at in (at, at + skew_duration):
+            kill_at = changed_at + rng.randint(0, SECOND)
+            episodes.append(_episode("kill", kill_at, rng.randint(100 * MS, 3 * SECOND), name))
         pause_duration = rng.randint(SECOND, 10 * SECOND)
-        episodes.append(
-            _episode(
-                "pause",
-                at + rng.randint(0, skew_duration),
-                pause_duration,
-                random_node(options, rng),
-            )
-        )
+        pause_at = at + rng.randint(0, skew_duration)
+        episodes.append(_episode("pause", pause_at, pause_duration, random_node(options, rng)))
         at += rng.randint(2 * SECOND, 8 * SECOND)
     return episodes
 
@@ -242,7 +234,6 @@ class FaultRate(Struct, frozen=True):
 
 
 _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
-    "calm": (),
     "kills": (FaultRate("kill", 4 * SECOND, 200 * MS, 14 * SECOND),),
     "pauses": (FaultRate("pause", 4 * SECOND, 50 * MS, 8 * SECOND),),
     "partitions": (
@@ -278,12 +269,7 @@ _RATES: Final[dict[FaultsName, tuple[FaultRate, ...]]] = {
         FaultRate("forget", 9 * SECOND, 4 * SECOND, 14 * SECOND),
         FaultRate("kill", 10 * SECOND, 100 * MS, 3 * SECOND),
     ),
-    "swizzle": (),
-    "hell": (),
-    "outage": (),
-    "steps": (),
-    "voters": (),
-    **dict.fromkeys(REPORTED_FAILURES, ()),
+    **dict.fromkeys(("calm", "swizzle", "outage", "steps", "voters", *REPORTED_FAILURES), ()),
 }
 _SWIZZLES: Final[dict[FaultsName, int]] = {"swizzle": 10 * SECOND, "hell": 25 * SECOND}
 JOINS_MAX: Final = 3
@@ -297,10 +283,8 @@ def fault_rates(name: FaultsName) -> tuple[FaultRate, ...]:
     if name != "hell":
         return _RATES[name]
     rates_by_kind: dict[LastingFault, FaultRate] = {}
-    for other, rates in _RATES.items():
-        if other != "hell":
-            for rate in rates:
-                rates_by_kind.setdefault(rate.kind, rate)
+    for rate in chain.from_iterable(_RATES.values()):
+        rates_by_kind.setdefault(rate.kind, rate)
     return tuple(
         replace(f, every_us=f.every_us * HELL_INTERVAL_FACTOR) for f in rates_by_kind.values()
     )
@@ -330,8 +314,7 @@ def generate_faults(options: WorldOptions) -> tuple[Episode, ...]:
         episodes = [e for e in episodes if e.kind not in ("join", "leave", "forget", "rot")]
     episodes.sort(key=lambda e: (e.at, e.kind, e.subject))
     numbered = [replace(e, number=i) for i, e in enumerate(episodes[:EPISODES_MAX], 1)]
-    selected = None if options.only is None else set(options.only)
-    return tuple(e for e in numbered if selected is None or e.number in selected)
+    return tuple(e for e in numbered if options.only is None or e.number in options.only)
 
 
 def _faults_at_rate(options: WorldOptions, rate: FaultRate, rng: Random) -> list[Episode]:

@@ -488,14 +488,13 @@ class World:
             host.lag_us = late_us
         if timer == PULSE:
             disk_error = NO_SPACE if host.disk.full else ""
-            commits = host.disk.commits
             measurement = ProcessMeasured(
                 host.lag_us,
                 0,
                 host.bytes_out,
                 disk_error=disk_error,
                 disk_cause=disk_error,
-                commits=commits,
+                commits=host.disk.commits,
             )
             self._deliver_input(host, measurement)
             host.lag_us = host.bytes_out = 0

@@ -169,11 +169,9 @@ class LivenessPhase:
 
     def _pending_requests(self) -> str:
         keys, rooms = self._clients.unanswered, self._rooms.clients.unanswered
-        return (
-            f"{keys} key requests and {rooms} room requests have no response"
-            if keys or rooms
-            else ""
-        )
+        if not keys and not rooms:
+            return ""
+        return f"{keys} key requests and {rooms} room requests have no response"
 
     def _describe_disagreement(self) -> str:
         if self._cluster.agreed():
@@ -189,19 +187,17 @@ class LivenessPhase:
         return f"the nodes disagree on the membership; {'; '.join(rows)}"
 
     def _missing_master(self) -> str:
-        return (
-            ""
-            if self._cluster.has_one_master()
-            else "the nodes do not all follow one active master"
-        )
+        if self._cluster.has_one_master():
+            return ""
+        return "the nodes do not all follow one active master"
 
     def _pending_transfers(self) -> str:
-        filling = [
+        receiving = [
             f"{node.name} is still receiving {len(node.transfers.receiving)} partitions"
             for node in self._cluster.running()
             if node.transfers.receiving
         ]
-        return self._describe_disagreement() or "; ".join(filling)
+        return self._describe_disagreement() or "; ".join(receiving)
 
     def _pending_hints(self) -> str:
         rows: list[str] = []
@@ -244,9 +240,8 @@ class LivenessPhase:
             pending = [
                 target for target in pending if not isinstance(responses.get(target), ReadResponse)
             ]
-            if (
-                pending
-            ):  # A node can reject a read at once, so a retry alone doesn't advance the time.
+            # A node can reject a read at once, so a retry alone doesn't advance the time.
+            if pending:
                 world.run(world.now + POLL_INTERVAL_US)
         final: dict[str, Versions] = {}
         for (name, key), response in responses.items():
@@ -299,10 +294,8 @@ class Trial:
             only_kills=options.faults == "kills",
             bounds=bounds,
         )
-        self.invariants = [
-            invariant_class(context)
-            for invariant_class in (MAJORITY_INVARIANTS if majority else INVARIANTS)
-        ]
+        classes = MAJORITY_INVARIANTS if majority else INVARIANTS
+        self.invariants = [invariant_class(context) for invariant_class in classes]
         for invariant in self.invariants:
             invariant.attach(self.clients)
         if self.rooms.any:
@@ -447,7 +440,7 @@ class Shrink:
         self.best = failed
         self._run = run
         self._on_progress = on_progress
-        self._tries_left = tries_max
+        self._tries_max = tries_max
         self.tries = 0
 
     def search(self) -> tuple[TrialOrder, Result]:
@@ -465,9 +458,8 @@ class Shrink:
         """Run a smaller simulation, and return whether it violates the same invariant as the
         original. If it does, it is saved as the smallest failing case so far.
         """
-        if self._tries_left <= 0 or self.best.broken is None:
+        if self.tries >= self._tries_max or self.best.broken is None:
             return False
-        self._tries_left -= 1
         self.tries += 1
         result = self._run(spec)
         same = result.broken is not None and result.broken.check == self.best.broken.check
@@ -503,7 +495,7 @@ class Shrink:
         if kept and self._reproduces_failure(replace(self.order, only=())):
             return
         size = len(kept) // 2
-        while size and self._tries_left > 0:
+        while size and self.tries < self._tries_max:
             start = 0
             while start < len(kept):
                 fewer = kept[:start] + kept[start + size :]
@@ -548,8 +540,8 @@ def first_difference(
         return None
     pairs = enumerate(zip(first.hashes, second.hashes, strict=False))
     block = next((i for i, (a, b) in pairs if a != b), min(len(first.hashes), len(second.hashes)))
-    journal_order = replace(spec, journal_range=(block * 1_000, (block + 1) * 1_000))
-    journals = (runners[0](journal_order).journal, runners[1](journal_order).journal)
+    journal_spec = replace(spec, journal_range=(block * 1_000, (block + 1) * 1_000))
+    journals = (runners[0](journal_spec).journal, runners[1](journal_spec).journal)
     digests = (first.result.digest, second.result.digest)
     for offset, (a, b) in enumerate(zip(*journals, strict=False)):
         if a != b:
@@ -586,13 +578,13 @@ class Sweep:
         difference is None if none was found.
         """
         first: dict[int, TrialAnswer] = {}
-        for order, answer in self._pool.play(*[specs] * self._runs):
+        for spec, answer in self._pool.play(*[specs] * self._runs):
             if self._runs == 1:
-                yield order, answer, None
-            elif order.seed not in first:
-                first[order.seed] = answer
+                yield spec, answer, None
+            elif spec.seed not in first:
+                first[spec.seed] = answer
             else:
-                yield order, answer, self._compare(order, answer, first.pop(order.seed))
+                yield spec, answer, self._compare(spec, answer, first.pop(spec.seed))
 
     def _compare(self, spec: TrialOrder, a: TrialAnswer, b: TrialAnswer) -> RunDifference | None:
         if a.result.digest == b.result.digest and a.hashes == b.hashes:

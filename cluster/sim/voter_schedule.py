@@ -44,10 +44,10 @@ def _late_start_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Episode]
     start, one node of the majority has lost its disk, and the rest of the majority is down.
     """
     at += SECOND
-    away = rng.randint(*AWAY_US)
+    down_us = rng.randint(*AWAY_US)
     return [
         *(Episode(0, "late start", 0, at + 100 * MS, name) for name in roles.minority),
-        *(Episode(0, "kill", at, away, name) for name in roles.holders),
+        *(Episode(0, "kill", at, down_us, name) for name in roles.holders),
         Episode(0, "wipe", at, rng.randint(50 * MS, 300 * MS), roles.victim),
     ]
 
@@ -56,11 +56,11 @@ def _backup_restore_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Epis
     """Generate faults that restore a node from an old backup and start it with `--restored`. At
     that time, every node that knows about its latest writes is down.
     """
-    age, away = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
+    age, down_us = rng.randint(100 * MS, 600 * MS), rng.randint(*AWAY_US)
     return [
         Episode(0, "partition", at, age, roles.minority[0], tuple(roles.minority[1:])),
         Episode(0, "restore", at, age + 100 * MS, roles.victim, amount=age),
-        *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
+        *(Episode(0, "kill", at + age, down_us, name) for name in roles.holders),
     ]
 
 
@@ -81,11 +81,11 @@ def _rollback_with_replicas_down(roles: _NodeRoles, at: int, rng: Random) -> lis
     other nodes that store its latest writes are down. The remaining nodes missed those writes, but
     they probed the node before the restore.
     """
-    age, away = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
+    age, down_us = rng.randint(1_500 * MS, 2 * SECOND), rng.randint(*AWAY_US)
     return [
         *(Episode(0, "cut", at, age, name, ("n1",), 1) for name in roles.minority),
         Episode(0, "rollback", at, age + 100 * MS, roles.victim, amount=age),
-        *(Episode(0, "kill", at + age, away, name) for name in roles.holders),
+        *(Episode(0, "kill", at + age, down_us, name) for name in roles.holders),
     ]
 
 
@@ -99,10 +99,10 @@ def _wrong_founders_faults(roles: _NodeRoles, at: int, rng: Random) -> list[Epis
     listed = founders + added
     if not added:
         listed = rng.choice((roles.minority, rng.sample(founders, len(founders))))
-    side, away = roles.minority + added, rng.randint(*AWAY_US)
+    side, down_us = roles.minority + added, rng.randint(*AWAY_US)
     return [
-        *(Episode(0, "misconfigure", at, SECOND + away, name, tuple(listed)) for name in side),
-        Episode(0, "partition", at + SECOND, away, side[0], tuple(side[1:])),
+        *(Episode(0, "misconfigure", at, SECOND + down_us, name, tuple(listed)) for name in side),
+        Episode(0, "partition", at + SECOND, down_us, side[0], tuple(side[1:])),
     ]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Any, Final, Protocol
 
@@ -84,7 +85,7 @@ class KeyLog(OperationLog[KeyOperation]):
         value: str = "",
     ) -> KeyOperation:
         """Record the start of an operation. `read` contains the versions that the client has seen."""
-        values = [decode_value(s.value) for s in read.siblings if s.value is not None]
+        values = _sibling_values(read)
         deleted = len(values) < len(read.siblings)
         return self.begin(
             KeyOperation(
@@ -189,9 +190,7 @@ class MixedClients(KeyClients):
     def start(self) -> None:
         for number in range(1, self._options.clients + 1):
             rng = self._random.stream(f"client/{number}")
-            self.nodes.after(
-                rng.randrange(SECOND), lambda n=number, r=rng: self._start_operation(n, r)
-            )
+            self.nodes.after(rng.randrange(SECOND), partial(self._start_operation, number, rng))
 
     def _schedule_next(self, client: int, rng: Random) -> None:
         think = int(rng.expovariate(1) * self._options.think_us)
@@ -267,9 +266,7 @@ class MixedClients(KeyClients):
         """Send a request that removes a random element from a set. The element is chosen from the
         result of the earlier `read`. If the set was empty, no request is sent.
         """
-        typed_value = (
-            type_and_value(read.read) if read.outcome == "ok" and read.read is not None else None
-        )
+        typed_value = type_and_value(read.read) if read.read is not None else None
         elements = typed_value[1] if typed_value is not None else None
         if self.stopped or not isinstance(elements, list) or not elements:
             self._schedule_next(client, rng)
@@ -294,7 +291,11 @@ def live_values(versions: Versions) -> tuple[str, ...]:
     typed_value = type_and_value(versions)
     if typed_value is not None:
         return (str(typed_value[1]),)
-    return tuple(decode_value(s.value) for s in versions.siblings if s.value is not None)
+    return tuple(_sibling_values(versions))
+
+
+def _sibling_values(versions: Versions) -> list[str]:
+    return [decode_value(s.value) for s in versions.siblings if s.value is not None]
 
 
 # --- histories for external checkers -----------------------------------------------------------------
@@ -329,7 +330,7 @@ def _jepsen_read_value(versions: Versions) -> object:
     typed_value = type_and_value(versions)
     if typed_value is not None:
         return typed_value[1]
-    values = [decode_value(s.value) for s in versions.siblings if s.value is not None]
+    values = _sibling_values(versions)
     return values if len(values) > 1 else next(iter(values), None)
 
 
@@ -342,11 +343,7 @@ def history_rows(log: KeyLog) -> list[dict[str, Any]]:
     for op in log.operations.values():
         argument, result = _jepsen_argument(op), _jepsen_argument(op)
         if op.kind == "read":
-            siblings = op.read.siblings if op.read is not None else ()
-            argument, result = (
-                None,
-                sorted(decode_value(s.value) for s in siblings if s.value is not None),
-            )
+            argument, result = None, sorted(_sibling_values(op.read or EMPTY))
         function = {"read": "get", "write": "put"}.get(op.kind, op.kind)
         base = {"f": function, "process": op.client, "key": op.key}
         invocation = {"type": "invoke", **base, "value": argument, "time": op.invoked}

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
+from functools import partial
 from random import Random
 from typing import Any, Final, Literal, Protocol
 
@@ -168,9 +169,8 @@ class RoomClients(Clients[RoomOperation]):
         own_rooms = list(self.rooms.values())[host_number - 1 :: self._workload.hosts]
         closed = [room for room in own_rooms if room.name in self._to_open]
         speedup = OPENING_SPEEDUP if closed else 1
-        on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
-            rng, speedup, lambda r: self._run_quiz_host(host_number, r)
-        )
+        act_again = partial(self._run_quiz_host, host_number)
+        on_done: Done = lambda _op: self._after_think_time(rng, speedup, act_again)  # noqa: E731
         name = f"host{host_number}"
         if closed:
             self._open_room(name, closed[0], rng, on_done)
@@ -219,12 +219,11 @@ class RoomClients(Clients[RoomOperation]):
         if self.stopped:
             return
         name = f"p{number}"
-        on_done: Done = lambda _op: self._after_think_time(  # noqa: E731
-            rng, 1, lambda r: self._run_player(number, r)
-        )
+        act_again = partial(self._run_player, number)
+        on_done: Done = lambda _op: self._after_think_time(rng, 1, act_again)  # noqa: E731
         active_rooms = list(self._latest_question)
         if not active_rooms:
-            self._after_think_time(rng, 1, lambda r: self._run_player(number, r))
+            self._after_think_time(rng, 1, act_again)
             return
         room = rng.choice(active_rooms)
         answered = self._answered.setdefault(name, {})

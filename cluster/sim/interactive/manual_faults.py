@@ -67,7 +67,9 @@ class ManualFaults:
             case "undo":
                 return self._undo_last_fault()
             case "heal" | "reconnect":
-                return self._heal()
+                if not self._heal_faults(CUTS):
+                    raise FaultRefusedError("no link is cut", "nothing-to-undo")
+                return "healed all links"
             case "lose":
                 return self._set_packet_loss(_parse_number(action.subject))
             case "slow":
@@ -83,11 +85,6 @@ class ManualFaults:
                 if is_split:
                     return self._split(verb, names, one_way=ONE_WAY in words)
                 return self._apply_to_node(verb, action.subject)
-
-    def _heal(self) -> str:
-        if not self._heal_faults(CUTS):
-            raise FaultRefusedError("no link is cut", "nothing-to-undo")
-        return "healed all links"
 
     def _set_packet_loss(self, percent: int) -> str:
         if not 0 <= percent <= LOST_PERCENT_MAX:

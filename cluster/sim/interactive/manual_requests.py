@@ -93,6 +93,7 @@ class _Sent(Struct):
     call: Call
     at: int
     overlapped: int = 0
+    write_sent: bool = False
 
 
 def stored_versions(world: World, query: ReplicaQuery) -> dict[NodeId, Versions]:
@@ -115,8 +116,6 @@ class ManualRequests:
         self._stepper = stepper or Stepper(world)
         self._sent: dict[int, _Sent] = {}
         self._results: list[RequestResult] = []
-        self._open: dict[int, bool] = {}
-        """For each unfinished request, whether its write was sent."""
         self._keys: dict[int, str] = {}
         """The keys of unfinished and recent requests, in the text form that facts use."""
         self._facts: set[FactId] = set()
@@ -124,7 +123,6 @@ class ManualRequests:
 
     def send(self, request: ManualRequest) -> None:
         number, world = request.number, self._world
-        self._open[number] = False
         self._keys[number] = format_key(request.key)
         is_get, ask = request.kind == "get", self._stepper.gate.ask
         call = Call(request.label, request.key, is_get, world.now + TIMEOUT_US)
@@ -136,7 +134,7 @@ class ManualRequests:
             return
 
         def on_read(response: Response | None) -> None:
-            if request.kind == "get" or response is None or number not in self._open:
+            if request.kind == "get" or response is None or number not in self._sent:
                 self._finish(number, response)
                 return
             # A write can succeed where a read can't. Without a context, it replaces nothing.
@@ -147,7 +145,7 @@ class ManualRequests:
             if request.increments:
                 write_id = derive_write_id(request.value) if request.value else None
                 put = UpdateRequest(request.key, CounterAdd(1), request.w, write_id=write_id)
-            self._open[number], call.prepares = world.takes(request.node), False
+            self._sent[number].write_sent, call.prepares = world.takes(request.node), False
             call.request = ask(request.node, put, lambda response: self._finish(number, response))
 
         world.after(TIMEOUT_US, lambda: self._finish(number, None))
@@ -178,11 +176,11 @@ class ManualRequests:
         return claimed
 
     def _finish(self, number: int, response: Response | None) -> None:
-        if number not in self._open:
+        if number not in self._sent:
             return
         assert isinstance(response, WriteResponse | ReadResponse | Refusal | None)
-        sent, write_sent = self._sent.pop(number), self._open.pop(number)
-        sent.call.finish(response, write_sent=write_sent)
+        sent = self._sent.pop(number)
+        sent.call.finish(response, write_sent=sent.write_sent)
         for other in self._sent.values():
             other.overlapped += 1
         request, step = sent.request, self._stepper.running_step
@@ -190,7 +188,7 @@ class ManualRequests:
         writes = tuple(o.value for o in others if (o.kind, o.key) == ("put", request.key))
         self._results.append(
             RequestResult(
-                number, response, write_sent, request, sent.at, sent.overlapped, writes, step
+                number, response, sent.write_sent, request, sent.at, sent.overlapped, writes, step
             )
         )
         self._world.after(LINGER_US, lambda: self._stop_tracking(number))

@@ -44,9 +44,7 @@ class SafeDeletionInvariant(Invariant):
     def _check_safe_to_drop(self, host: Host, drop: DropRecord) -> None:
         partition, key = drop.partition, drop.key
         stored = host.disk.load(partition, key)
-        if stored is None:
-            return
-        if all(sibling.value is None for sibling in stored.versions.siblings):
+        if stored is None or all(sibling.value is None for sibling in stored.versions.siblings):
             return
         self.checked += 1
         others = [name for name in self.world.hosts if name != host.name]
@@ -187,15 +185,11 @@ class WriteSurvivalInvariant(Invariant):
             self.excused += 1
             return
         disks = f"it was persisted by {' '.join(op.acked_by)}"
-        disks += (
-            f", of which only {' '.join(lost)} lost a disk"
-            if lost
-            else ", none of which lost a disk"
-        )
+        losers = f"of which only {' '.join(lost)}" if lost else "none of which"
         raise InvariantBrokenError(
             "survival",
             f"acknowledged write {op.number} of {op.key} is missing at {location}, and no "
-            f"later write superseded it; {disks}",
+            f"later write superseded it; {disks}, {losers} lost a disk",
             "write-lost",
         )
 
@@ -247,9 +241,8 @@ class NoDuplicateWriteInvariant(Invariant):
     def was_told(self, op: KeyOperation, response: ReadResponse) -> None:
         seen = response.versions.context
         for write, change in self._find_superseded_writes(op.key, response.versions):
-            holders = set(write.acked_by).intersection(response.replicas) - {
-                *self.context.lost_replicas(write)
-            }
+            lost = self.context.lost_replicas(write)
+            holders = set(write.acked_by).intersection(response.replicas).difference(lost)
             has_both = bool(holders) and context_covers(seen, change.acked_context or {})
             if has_both and write.ended < change.invoked and _covers_write(change, write):
                 self._report(write, change, f"read {op.number}")

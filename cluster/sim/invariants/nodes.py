@@ -17,6 +17,7 @@ from cluster.facts import (
     RingChanged,
     SuspicionRefuted,
 )
+from cluster.node import Node
 from cluster.sim.invariants.base import Invariant, InvariantBrokenError, InvariantContext
 from cluster.sim.simulator import FAULT_SOURCE, Host
 from cluster.values.members import MemberState, NodeId
@@ -35,11 +36,9 @@ class QueueLimitInvariant(Invariant):
     def check_periodically(self) -> None:
         for host in self.world.hosts.values():
             if host.node is not None:
-                self._check_host_queues(host)
+                self._check_host_queues(host, host.node)
 
-    def _check_host_queues(self, host: Host) -> None:
-        node = host.node
-        assert node is not None
+    def _check_host_queues(self, host: Host, node: Node) -> None:
         self.checked += 1
         data = self.world.config.data
         operations = len(node.coordinator.operations.open)
@@ -109,19 +108,16 @@ class FactConsistencyInvariant(Invariant):
             return
         self.checked += 1
         payload = fact.payload
+        if type(payload) is not NodeStarted:
+            self._check_sequence(fact)
         if type(payload) not in self.kinds:  # Fast path for most facts.
-            self._check_sequence(fact)
             return
-        if not isinstance(payload, NodeStarted):
-            self._check_sequence(fact)
         match payload:
             case NodeStarted():
                 self._check_start(fact)
             case MemberChanged():
                 self._check_member_change(fact, payload)
-            case PulseReported():
-                self._check_incarnation(fact, payload.incarnation)
-            case SuspicionRefuted():
+            case PulseReported() | SuspicionRefuted():
                 self._check_incarnation(fact, payload.incarnation)
             case RingChanged():
                 self._check_ring(fact, payload.ring)
@@ -218,10 +214,8 @@ class IncidentInvariant(Invariant):
     def on_fact(self, fact: Fact) -> None:
         if type(fact.payload) not in OBSERVED_KINDS:
             return
-        ahead_us = fact.at - self.world.now
-        self.incident_log = update_incident_log(
-            self.incident_log, to_local_time([fact], ahead_us)[0]
-        )
+        (fact,) = to_local_time([fact], fact.at - self.world.now)
+        self.incident_log = update_incident_log(self.incident_log, fact)
 
     def open_incidents(self) -> list[Incident]:
         return [i for i in self.incident_log.incidents if not i.ended]

@@ -66,7 +66,7 @@ class ResponseInvariant(Invariant):
 
     def check_key(self, key: str, versions: Versions, location: str) -> None:
         """Check that the values returned for a key are valid. Counters and sets are skipped,
-        because `TypedValueInvariant` checks them.
+        because `CrdtValueInvariant` checks them.
         """
         if self.log.updates(key):
             return
@@ -148,11 +148,8 @@ class NotFoundInvariant(Invariant):
                 or self.context.may_be_lost(change)
             ):
                 continue
-            durable_owners = [
-                n
-                for n in change.acked_by
-                if n in holders and n not in self.context.lost_replicas(change)
-            ]
+            lost = self.context.lost_replicas(change)
+            durable_owners = [n for n in change.acked_by if n in holders and n not in lost]
             if self.context.failure_free or len(durable_owners) >= self.context.write_quorum:
                 raise InvariantBrokenError(
                     "absences",

@@ -141,10 +141,8 @@ class TokenInvariant:
                 )
 
     def _check_single_instance(self, fact: Fact, room: str) -> None:
-        serving = [
-            n for n, process in room_processes(self._world, room) if process.status == "serving"
-        ]
-        others = [node for node in serving if node != fact.node]
+        processes = room_processes(self._world, room)
+        others = [n for n, process in processes if process.status == "serving" and n != fact.node]
         if others:
             raise InvariantBrokenError(
                 "twins",

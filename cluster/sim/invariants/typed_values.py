@@ -62,7 +62,7 @@ class CrdtValueInvariant(Invariant):
             )
         else:
             self._check_elements_were_added(
-                op.key, _set_elements(op.key, response.versions, where), changes, where
+                op.key, _set_elements(op.key, response.versions, where), where
             )
 
     # --- final checks --------------------------------------------------------------------------
@@ -81,7 +81,7 @@ class CrdtValueInvariant(Invariant):
             )
             return
         present = _set_elements(key, versions, location)
-        self._check_elements_were_added(key, present, changes, location)
+        self._check_elements_were_added(key, present, location)
         for number, seen_at in self._first_read_at.items():
             self._check_not_rejected(self.log.operations[number], seen_at)
         self._check_set_membership(present, changes, certain_numbers, location)
@@ -120,12 +120,11 @@ class CrdtValueInvariant(Invariant):
 
     # --- sets ----------------------------------------------------------------------------------
 
-    def _check_elements_were_added(
-        self, key: str, present: frozenset[str], changes: list[KeyOperation], location: str
-    ) -> None:
+    def _check_elements_were_added(self, key: str, present: frozenset[str], location: str) -> None:
         """Check that a set contains only elements that a client added. An addition with an unknown
         outcome counts too.
         """
+        changes = self.log.updates(key)
         adder_by_element = {e: op for op in changes if op.kind == "add" for e in op.elements}
         for element in sorted(present):
             op = adder_by_element.get(element)
@@ -163,9 +162,8 @@ class CrdtValueInvariant(Invariant):
                 continue
             for element in op.elements:
                 if element in present:
-                    self._check_not_resurrected(
-                        op, element, removals.get(element, []), certain_numbers, location
-                    )
+                    certain = [r for r in removals.get(element, []) if r.number in certain_numbers]
+                    self._check_not_resurrected(op, element, certain, location)
                 elif op.number in certain_numbers and not any(
                     # An acknowledgement describes only one attempt of a repeated request.
                     max(op.unrejected_tries, removal.unrejected_tries) > 1
@@ -179,16 +177,10 @@ class CrdtValueInvariant(Invariant):
                     )
 
     def _check_not_resurrected(
-        self,
-        op: KeyOperation,
-        element: str,
-        removals: list[KeyOperation],
-        certain_numbers: set[int],
-        location: str,
+        self, op: KeyOperation, element: str, acked_removals: list[KeyOperation], location: str
     ) -> None:
-        for removal in removals:
-            acknowledged = removal.number in certain_numbers and op.acked_context is not None
-            if acknowledged and self._may_have_seen(removal, op):
+        for removal in acked_removals:
+            if op.acked_context is not None and self._may_have_seen(removal, op):
                 raise InvariantBrokenError(
                     "exact",
                     f"{element} reappeared in the set {op.key} at {location}, although the "

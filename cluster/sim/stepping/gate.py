@@ -31,6 +31,10 @@ REQUESTS_MAX: Final = 4_096
 """Number of recent requests that are kept, to find the request that a response belongs to."""
 
 
+ActionSummary = str
+"""Text for the user that says what an action did."""
+
+
 class StepRefusedError(Exception):
     """A step command cannot be applied in the current state."""
 

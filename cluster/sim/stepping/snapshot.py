@@ -50,7 +50,7 @@ class Snapshot:
         """Save one object, and return the objects that it refers to."""
         keep = self._restorers.append
         if isinstance(item, dict):
-            keep(partial(_refill_dict, item, dict(item)))
+            keep(partial(_refill, item, dict(item)))
             return item.values()
         if isinstance(item, _BUFFERS):
             keep(partial(item.__setitem__, slice(None), item[:]))
@@ -98,15 +98,8 @@ def _reassign(item: object, saved: dict[str, object]) -> None:
             setattr(item, name, value)
 
 
-def _refill_dict(item: dict[object, object], saved: dict[object, object]) -> None:
+def _refill(item: Any, saved: Any) -> None:
+    if isinstance(item, set) and item == set(saved):
+        return
     item.clear()
-    item.update(saved)
-
-
-def _refill(item: Any, saved: list[object]) -> None:
-    if not isinstance(item, set):
-        item.clear()
-        item.extend(saved)
-    elif item != set(saved):
-        item.clear()
-        item.update(saved)
+    (item.update if isinstance(item, (dict, set)) else item.extend)(saved)
