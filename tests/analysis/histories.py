@@ -26,8 +26,8 @@ def delete(
     return ClientOperation(0, 0, "delete", key, invoked, ended, outcome(ended), dependencies=saw)
 
 
-def read(invoked: int, ended: int, *told: str, key: str = "k") -> ClientOperation:
-    return ClientOperation(0, 0, "read", key, invoked, ended, outcome(ended), read_values=told)
+def read(invoked: int, ended: int, *values: str, key: str = "k") -> ClientOperation:
+    return ClientOperation(0, 0, "read", key, invoked, ended, outcome(ended), read_values=values)
 
 
 def count(amount: int, invoked: int, ended: int = 0, *, key: str = "c") -> ClientOperation:

@@ -21,10 +21,10 @@ from cluster.analysis.exports import (
 )
 
 
-def span(f: str, asked: object, told: object = None, **more: Any) -> OpInterval:
+def span(f: str, asked: object, result: object = None, **more: Any) -> OpInterval:
     begun = more.pop("begun", 0)
     ended = more.pop("ended", begun + 1)
-    return OpInterval(f, more.pop("key", "k"), asked, told, begun, ended, **more)
+    return OpInterval(f, more.pop("key", "k"), asked, result, begun, ended, **more)
 
 
 def rows(export: ElleFile) -> list[dict[str, Any]]:
@@ -171,7 +171,7 @@ def test_export_keeps_processes_sequential_and_preserves_real_time_order(seed: i
 
 def test_each_invocation_is_paired_with_its_completion() -> None:
     spans = [span("write", i, begun=i, ended=i + 5) for i in range(10)]
-    told: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(
+    result: list[tuple[JepsenOp, JepsenOp | None]] = pair_with_completions(
         build_jepsen_history(spans)
     )
-    assert all(end is not None and end.value == begun.value for begun, end in told)
+    assert all(end is not None and end.value == begun.value for begun, end in result)

@@ -163,8 +163,8 @@ def test_term_with_two_masters_is_reported_even_without_overlap() -> None:
     )
 
 
-def hear(masters: MasterHistory, *told: tuple[int, NodeId, Payload]) -> None:
-    for seq, (at, node, payload) in enumerate(told):
+def hear(masters: MasterHistory, *reported: tuple[int, NodeId, Payload]) -> None:
+    for seq, (at, node, payload) in enumerate(reported):
         masters.apply_fact(Fact(node, 1, seq, at, at, payload))
 
 
@@ -229,16 +229,16 @@ def test_nothing_moves_without_placement_tables() -> None:
 
 def many(seed: int, operations: int, keys: int) -> tuple[ClientOperation, ...]:
     rng = Random(seed)
-    told: dict[str, str] = {}
+    reported: dict[str, str] = {}
     made: list[ClientOperation] = []
     for number in range(operations):
         key, at = f"k{rng.randrange(keys)}", number * 1_000
         ended = at + rng.randrange(1, 5_000)
-        if key not in told or rng.random() < 0.5:
+        if key not in reported or rng.random() < 0.5:
             made.append(write(f"v{number}", at, ended if rng.random() < 0.95 else 0, key=key))
-            told[key] = f"v{number}"
+            reported[key] = f"v{number}"
         else:
-            made.append(read(at, ended, told[key], key=key))
+            made.append(read(at, ended, reported[key], key=key))
     return story(*made)
 
 
@@ -268,4 +268,4 @@ def test_twenty_thousand_operations_are_measured_quickly() -> None:
         took = process_time() - began
         print(f"{took:.3f} s, {made.stale_count} stale")
         assert made.total.attempted_count == 20_000
-        assert took < 1.0  # 0.2 s on an idle machine; the target is 0.3 s
+        assert took < 1.0  # The check takes 0.2 s on an idle machine. Its target is 0.3 s.

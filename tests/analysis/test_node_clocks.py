@@ -16,10 +16,12 @@ SECOND = 1_000_000
 DAY = 86_400 * SECOND
 START = 1_000 * DAY
 LATE = 3_000
-"""Delivery delay of a fact, in microseconds."""
+"""Microseconds that a node's event takes to reach the observer."""
 
 
-def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int = LATE) -> list[int]:
+def reported_offsets(
+    clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int = LATE
+) -> list[int]:
     """Pass one timestamp per second from a node whose clock is `ahead` microseconds fast, and
     return the clock offsets that the estimator reports.
     """
@@ -31,27 +33,31 @@ def told(clocks: NodeClocks, ahead: int, began: int, lasting_s: int, late: int =
 @pytest.mark.parametrize("ahead", [30 * DAY, 4 * SECOND, -4 * SECOND, -8 * 3_600 * SECOND])
 def test_clock_offset_is_detected_from_the_first_fact_and_reported_once(ahead: int) -> None:
     clocks = NodeClocks()
-    assert told(clocks, ahead, START, 60) == [ahead - LATE]
+    assert reported_offsets(clocks, ahead, START, 60) == [ahead - LATE]
     assert clocks.clock_ahead_us(N1) == ahead - LATE
 
 
 def test_small_clock_offsets_are_ignored() -> None:
-    assert told(NodeClocks(), SECOND, START, 20) == told(NodeClocks(), -SECOND, START, 20) == []
+    assert (
+        reported_offsets(NodeClocks(), SECOND, START, 20)
+        == reported_offsets(NodeClocks(), -SECOND, START, 20)
+        == []
+    )
 
 
 def test_briefly_delayed_facts_are_not_mistaken_for_a_clock_offset() -> None:
     clocks = NodeClocks()
-    told(clocks, 0, START, 10)
-    assert told(clocks, 0, START + 10 * SECOND, 3, late=4 * SECOND) == []
-    assert told(clocks, 0, START + 17 * SECOND, 10) == []
+    reported_offsets(clocks, 0, START, 10)
+    assert reported_offsets(clocks, 0, START + 10 * SECOND, 3, late=4 * SECOND) == []
+    assert reported_offsets(clocks, 0, START + 17 * SECOND, 10) == []
 
 
 def test_clock_jump_after_a_suspend_and_its_correction_are_both_tracked() -> None:
     clocks = NodeClocks()
-    told(clocks, 0, START, 10)
+    reported_offsets(clocks, 0, START, 10)
     slept = START + 3_600 * SECOND
-    assert told(clocks, -3_590 * SECOND, slept, 12) == [-3_590 * SECOND - LATE]
-    assert told(clocks, 0, slept + 12 * SECOND, 12) == [0]
+    assert reported_offsets(clocks, -3_590 * SECOND, slept, 12) == [-3_590 * SECOND - LATE]
+    assert reported_offsets(clocks, 0, slept + 12 * SECOND, 12) == [0]
 
 
 def test_all_timestamps_of_a_fact_are_shifted_except_unset_ones() -> None:

@@ -81,8 +81,8 @@ def test_receive_without_a_known_send_is_a_local_event() -> None:
 
 
 def test_contradictory_facts_are_still_exported() -> None:
-    """The facts say that each node received the other's message before it sent its own, which is
-    impossible.
+    """According to the events, each of two nodes received the other's message before it sent its
+    own. That is impossible, but the export must still succeed.
     """
     facts = [
         fact("n1", 1, 1, received("n2", 1)),

@@ -28,32 +28,34 @@ from cluster.sim.workers import WorkerPool
 from tui.cli.commands.sim import parse_seed_range, parse_worker_count
 
 ENOUGH = 100
-"""Number of seeds to run for an expectation that needn't hold for every seed."""
+"""Number of random seeds to run if the expected result is allowed to be missing for some seeds."""
 
 
 def sweep(
-    bar: Expectation, seeds: list[int], pool: WorkerPool[ComparisonJob, ArchitectureResult]
+    expectation: Expectation, seeds: list[int], pool: WorkerPool[ComparisonJob, ArchitectureResult]
 ) -> bool:
-    """Check one expectation, and return whether it is met."""
+    """Run one architecture under one fault schedule for many seeds. Return whether enough seeds
+    gave the expected result.
+    """
     began = time.monotonic()
     short: dict[int, list[str]] = {}
     lost = stale = unlike = done = 0
-    for played, row in pool.play([expectation_job(bar, seed) for seed in seeds]):
+    for played, row in pool.play([expectation_job(expectation, seed) for seed in seeds]):
         done += 1
         lost += row.measures.lost_count
         stale += row.measures.stale_count
         unlike += row.single.answer == "no"
-        if lacks := bar.shortfalls(row):
+        if lacks := expectation.shortfalls(row):
             short[played.seed] = lacks
             print(f"  seed {played.seed}: {'; '.join(lacks)}", flush=True)
         if sys.stderr.isatty():
-            line = f"\r{bar.name}: {done} of {len(seeds)}, {len(short)} short"
+            line = f"\r{expectation.name}: {done} of {len(seeds)}, {len(short)} short"
             print(line, end="", file=sys.stderr, flush=True)
-    met = done - len(short) >= bar.share_min * done
+    met = done - len(short) >= expectation.share_min * done
     took = time.monotonic() - began
     print(
-        f"{'met' if met else 'MISSED'}  {bar.name}: {bar.text}: {done - len(short)} of {done} "
-        f"(at least {bar.share_min:.0%}); {lost:,} writes lost, {stale:,} stale reads, "
+        f"{'met' if met else 'MISSED'}  {expectation.name}: {expectation.text}: {done - len(short)} of {done} "
+        f"(at least {expectation.share_min:.0%}); {lost:,} writes lost, {stale:,} stale reads, "
         f"{unlike} seeds no single register; {took:.1f} s",
         flush=True,
     )
@@ -61,23 +63,26 @@ def sweep(
 
 
 def main() -> int:
-    """Check the selected expectations."""
+    """Check the expected results that the command line selects, and return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m tests.bench.architectures")
     parser.add_argument("--seeds", type=parse_seed_range, default=range(1, 1_001))
     parser.add_argument("--jobs", type=parse_worker_count, default=2)
     usual, names = (
-        [bar.name for bar in bars] for bars in (EXPECTATIONS, (*EXPECTATIONS, *KEPT_PROMISES))
+        [expectation.name for expectation in bars]
+        for bars in (EXPECTATIONS, (*EXPECTATIONS, *KEPT_PROMISES))
     )
     parser.add_argument("--bar", nargs="+", choices=names, default=usual, metavar="NAME")
     parser.add_argument("--every", action="store_true")
     args = parser.parse_args()
     fine = True
     with WorkerPool(FUNCTION, ArchitectureResult, [{}] * args.jobs) as pool:
-        for bar in (each for each in (*EXPECTATIONS, *KEPT_PROMISES) if each.name in args.bar):
+        for expectation in (
+            each for each in (*EXPECTATIONS, *KEPT_PROMISES) if each.name in args.bar
+        ):
             seeds = list(args.seeds)
-            if bar.share_min < 1 and not args.every:
+            if expectation.share_min < 1 and not args.every:
                 seeds = seeds[:ENOUGH]
-            fine &= sweep(bar, seeds, pool)
+            fine &= sweep(expectation, seeds, pool)
     return 0 if fine else 1
 
 

@@ -30,7 +30,7 @@ US = 1e6
 
 
 class Trial:
-    """The facts about one node since the start of a trial."""
+    """Collects the events about one node during a single measurement."""
 
     def __init__(self, on: Stage, subject: NodeId) -> None:
         self.on = on

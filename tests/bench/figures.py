@@ -1,4 +1,6 @@
-"""Prints each figure as a JSON line, with its sample count, median, minimum, maximum and budget."""
+"""Prints each benchmark result as a JSON line, with its sample count, median, minimum, maximum and
+allowed limit.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +17,8 @@ def figure(
     budget: float | None = None,
     worst: bool = True,
 ) -> bool:
-    """Print a figure, and return whether it is within its budget. The budget applies to the largest
-    value, or to the median if `worst` is false.
+    """Print a benchmark result, and return whether it is within its limit. The limit applies to the
+    largest sample, or to the median if `worst` is false.
     """
     if not values:
         print(json.dumps({"figure": name, "n": 0, "ok": False}), flush=True)

@@ -37,7 +37,7 @@ BATCH = 20_000
 
 
 class Held(Struct):
-    """The measurements for one number of keys."""
+    """The measurements of a node that stores a given number of keys."""
 
     ready_s: float
     rebuilt_s: float

@@ -68,7 +68,9 @@ async def _copy(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 
 class _DatagramRelay(asyncio.DatagramProtocol):
-    """Forwards the datagrams for one node, from the relay port of their sender."""
+    """A UDP proxy for one node. It forwards each datagram from the sender's own proxy port, so that
+    replies also pass through a proxy.
+    """
 
     def __init__(
         self, target: tuple[str, int], senders: dict[int, asyncio.DatagramTransport]
@@ -86,7 +88,9 @@ class _DatagramRelay(asyncio.DatagramProtocol):
 
 
 class LoopbackCluster(SupervisedCluster):
-    """Nodes on a loopback address that is derived from this process's id, and so belongs to this run."""
+    """A cluster on a loopback address that is derived from the process ID, so that concurrent runs
+    don't collide.
+    """
 
     def __init__(self, nodes: int, data: Path, profile: str, rng: Random) -> None:
         self._host = socket.inet_ntoa((127 << 24 | 1 << 23 | os.getpid()).to_bytes(4, "big"))

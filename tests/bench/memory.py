@@ -81,7 +81,9 @@ def _renumber(fact: Fact, round_number: int, facts_per_round: Counter[str]) -> F
 
 
 def seconds_of_facts(path: Path) -> Iterator[list[Fact]]:
-    """Yield one second of facts at a time, without end. Every fact is a newly decoded object."""
+    """Replay a recording in an endless loop, and yield its events in batches of one second. Every
+    event is a newly decoded object.
+    """
     recording = Recording(path)
     begin = recording.begin_us + STARTUP_S * SECOND
     first, last = recording.position_at(begin), recording.position_at(begin + ROUND_S * SECOND)
@@ -175,7 +177,9 @@ def running_demo() -> Generator[tuple[int, int]]:
 
 
 def record_demo(directory: Path) -> Path:
-    """Run the demo in `directory` for 25 seconds, and return the recording that `R` saves."""
+    """Run the demo in `directory` for 25 seconds, press `R` to save a recording, and return the
+    recording's path.
+    """
     previous = Path.cwd()
     os.chdir(directory)
     try:

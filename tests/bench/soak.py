@@ -80,7 +80,9 @@ LOOPBACK_KILL_GAP_S: Final = 50.0
 """Mean time in seconds between two kills of one node. A restart is the most expensive part of the run."""
 THINK_US: Final = SECOND // 5
 KEYS_PER_S: Final = 1.0
-"""Number of keys per second of the run's duration. Each key is changed about 100 times."""
+"""Number of distinct keys to use for each second that the run lasts. Each key is then changed about
+100 times.
+"""
 TOLD_EVERY_S: Final = 60.0
 WHOLE_WITHIN_S: Final = 300.0
 SETTLED_WITHIN_S: Final = 300.0
@@ -287,9 +289,9 @@ class Judges:
         for invariant in (self._answers, self._typed, self._survival):
             self._note(lambda each=invariant: each.check_key(key, versions, where))
 
-    def _note(self, judge: Callable[[], None]) -> None:
+    def _note(self, check: Callable[[], None]) -> None:
         try:
-            judge()
+            check()
         except InvariantBrokenError as error:
             self.broken.add(f"{error.check}: {error.message}")
 
@@ -379,11 +381,11 @@ async def play(cluster: SupervisedCluster, seed: int, lasting_s: float) -> bool:
         await nodes.close()
     cluster.stop_all()
     done.update(cluster.figures())
-    intact = tell(clients, judges, final, cluster.ended, done, whole_s)
+    intact = print_summary(clients, judges, final, cluster.ended, done, whole_s)
     return intact and not (loopback and cluster.ended)
 
 
-def tell(
+def print_summary(
     clients: MixedClients,
     judges: Judges,
     final: dict[str, tuple[str, ...]],

@@ -18,7 +18,9 @@ LOG_LINES: Final = 25
 
 
 class SupervisedCluster(Clients, ABC):
-    """One process per HTTP address. A subclass decides where the nodes run and how faults are injected."""
+    """Base class for a cluster of real node processes. A subclass decides where the nodes run and
+    how faults are injected.
+    """
 
     def __init__(self, windows: list[Address]) -> None:
         super().__init__(windows)
@@ -55,7 +57,9 @@ class SupervisedCluster(Clients, ABC):
         return name in self._running and self._running[name].poll() is None
 
     def stop(self, name: str) -> None:
-        """Kill a node with SIGKILL, which also kills a stopped process. Record it if it had already exited."""
+        """Kill a node with SIGKILL, even if it is paused. If the node had already exited, record
+        that as an unexpected exit.
+        """
         process = self._running.pop(name)
         if process.poll() is not None:
             lines = self.log(name).read_text("utf-8", "replace").strip().splitlines()

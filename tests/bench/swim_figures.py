@@ -45,7 +45,7 @@ def table(title: str, head: Sequence[str], rows: Sequence[Sequence[str]], note: 
 
 
 def share(part: int, whole: int) -> str:
-    """Format a share as a percentage. The share is undefined if the total is zero."""
+    """Format `part` as a percentage of `whole`. The percentage is undefined if `whole` is zero."""
     return f"{part / whole:.1%}" if whole else "-"
 
 

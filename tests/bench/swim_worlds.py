@@ -82,18 +82,20 @@ def spread_s(members: int, seed: int, shares: tuple[float, ...], plants: int) ->
     runs: list[list[float]] = []
     for _ in range(plants):
         subject = NodeId(f"n{rng.randint(1, members)}")
-        told: list[int] = [world.now]
+        reported: list[int] = [world.now]
 
-        def watch(fact: Fact, subject: NodeId = subject, told: list[int] = told) -> None:
+        def watch(fact: Fact, subject: NodeId = subject, reported: list[int] = reported) -> None:
             payload = fact.payload
             if isinstance(payload, MemberChanged) and payload.claim.name == subject:
-                told.append(world.now)
+                reported.append(world.now)
 
         world.watchers.append(watch)
         began = world.now
         _accuse(world, subject)
-        assert world.until(lambda told=told: len(told) >= members, 60 * SECOND), f"seed {seed}"
-        runs.append([(told[_needed(share, members) - 1] - began) / SECOND for share in shares])
+        assert world.until(lambda reported=reported: len(reported) >= members, 60 * SECOND), (
+            f"seed {seed}"
+        )
+        runs.append([(reported[_needed(share, members) - 1] - began) / SECOND for share in shares])
         world.watchers.remove(watch)
         world.run(world.now + 3 * SECOND)
     return runs
@@ -167,8 +169,8 @@ def load(members: int, seed: int, seconds: int) -> Load:
 
     def watch(fact: Fact) -> None:
         if isinstance(fact.payload, PulseReported):
-            told = fact.payload.sent
-            sent[fact.node] += sum(told.values()) - told.get("pushpull", 0)
+            reported = fact.payload.sent
+            sent[fact.node] += sum(reported.values()) - reported.get("pushpull", 0)
 
     world.watchers.append(watch)
     world.run(world.now + seconds * SECOND)
@@ -226,17 +228,21 @@ class Stress(Struct, frozen=True):
 
 
 class Accusations(Struct, frozen=True):
-    """The number of times that an unstressed member was declared dead, summed over all observers."""
+    """Counts of false positives, in which a member without an injected fault was declared dead. The
+    counts are summed over all observers.
+    """
 
     all: int
     healthy: int
-    """The number of times that an unstressed observer declared an unstressed member dead."""
+    """The number of times that one healthy member declared another healthy member dead."""
     sent: int
     """Number of datagrams that the whole cluster sent."""
 
 
 def accusations(stress: Stress, config: Config, seed: int) -> Accusations:
-    """Run a period of stress, and count the healthy members that are declared dead."""
+    """Repeatedly stall some members, and count how often the other, healthy members are declared
+    dead.
+    """
     world = acquainted(stress.members, seed, config)
     rng = Random(f"{seed}/stress")
     chosen = rng.sample(sorted(world.hosts), stress.stressed)
@@ -289,7 +295,9 @@ def serf_formula_s(members: int, share: float, config: MembershipConfig, loss: f
 
 
 def serf_share(members: int, seconds: float, config: MembershipConfig) -> float:
-    """Return the share that Serf's formula predicts at a given time."""
+    """Return the fraction of members that have received a gossip update after the given time,
+    according to Serf's convergence formula.
+    """
     rounds = seconds * SECOND / config.gossip_period_us
     return 1 / (1 + (members + 1) * exp(-config.gossip_fanout / 2 * rounds))
 

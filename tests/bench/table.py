@@ -103,7 +103,7 @@ class Programs:
         self._found: dict[str, dict[str, dict[str, Any]]] = {}
 
     def median(self, figure: Figure) -> float | None:
-        """Return the median of a figure, or None if it wasn't measured."""
+        """Return the median of one benchmark metric, or None if it wasn't measured."""
         if figure.program not in self._found:
             self._found[figure.program] = self._run(figure.program.format(**self._words))
         line = self._found[figure.program].get(figure.name, {})
@@ -121,7 +121,7 @@ class Programs:
 
 
 def measure(row: Row, programs: Programs) -> float | None:
-    """Return the result of a row, or None if it wasn't measured."""
+    """Return the measured value for one performance goal, or None if it wasn't measured."""
     ours = programs.median(row.ours)
     if ours is None or row.theirs is None:
         return ours

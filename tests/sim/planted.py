@@ -85,7 +85,9 @@ def version_actor_reused_after_a_wipe() -> Generator[None]:
 
 @contextmanager
 def update_forwarded_twice() -> Generator[None]:
-    """Forward an update to the next replica after a timeout, as for a put."""
+    """Resend a counter or set update to the next replica after a timeout, so that the update can be
+    applied twice.
+    """
     honest = Writes.replace_replica
 
     def eager(self: Writes, op: Operation, request: WriteRequest, silent: NodeId) -> None:

@@ -23,7 +23,7 @@ Plant = Callable[[], AbstractContextManager[None]]
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    ("plant", "faults", "judge", "known"),
+    ("plant", "faults", "invariant", "known"),
     [
         (planted.acknowledge_before_fsync, "hell", "durability", 1),
         (planted.new_owner_readable_at_once, "churn", "readable", 1),
@@ -36,7 +36,7 @@ Plant = Callable[[], AbstractContextManager[None]]
     ],
 )
 def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
-    plant: Plant, faults: FaultsName, judge: str, known: int
+    plant: Plant, faults: FaultsName, invariant: str, known: int
 ) -> None:
     """Try the seed `known` first, because it has exposed the bug before, and then try
     other seeds.
@@ -45,7 +45,7 @@ def test_injected_bug_is_detected_and_the_same_seed_passes_without_it(
         with plant():
             sick = run_trial(draw_options(seed, faults, LASTING_US))
         if sick.broken is not None:
-            assert sick.broken.check == judge, f"seed {seed}: {sick.broken.message}"
+            assert sick.broken.check == invariant, f"seed {seed}: {sick.broken.message}"
             well = run_trial(draw_options(seed, faults, LASTING_US))
             assert well.broken is None, f"seed {seed}: {well.broken}"
             return

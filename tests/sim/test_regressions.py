@@ -72,7 +72,8 @@ def test_write_is_not_acknowledged_empty_when_the_hint_store_is_full() -> None:
 
 
 def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> None:
-    # From `sim --faults hell --seed 109`: the stored ring doesn't include the node itself.
+    # Found by `sim --faults hell --seed 109`. After a node has left, the ring that is saved on its
+    # disk no longer lists that node.
     world = formed(4, 1)
     world.start("n5", ("n1",))
     world.run(world.now + SECOND // 10)
@@ -84,7 +85,8 @@ def test_node_that_left_rejoins_the_ring_when_restarted_on_its_old_disk() -> Non
 
 
 def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
-    # From `sim --faults hell --seed 5`: all owners have the key, but respond slowly.
+    # Found by `sim --faults hell --seed 5`. All replicas have the key but respond slowly, so
+    # fallback nodes without the key respond first.
     world = formed(6, 1)
     node = world.hosts[N2].node
     assert node is not None
@@ -100,8 +102,8 @@ def test_two_empty_fallback_nodes_do_not_make_a_key_absent() -> None:
 
 
 def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
-    # From `sim --faults hell --seed 21`: a write under an older ring stores the hint after the ring
-    # has changed.
+    # Found by `sim --faults hell --seed 21`. A write that was routed with an outdated ring stores a
+    # hint for a node that has already left.
     world = formed(5, 1)
     world.leave("n4")
     assert world.until(lambda: world.hosts[NodeId("n4")].node is None, 20 * SECOND)
@@ -125,7 +127,8 @@ def test_hint_for_a_member_that_has_left_goes_to_the_current_owners() -> None:
 
 
 def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
-    # From `sim --faults hell --seed 11`: the transfer must not request the partition endlessly.
+    # Found by `sim --faults hell --seed 11`. A node must not keep requesting a partition from a
+    # source node whose drain was cancelled.
     world = formed(5, 1)
     node = world.hosts[N2].node
     assert node is not None
@@ -144,8 +147,8 @@ def test_undrained_node_is_not_awaited_as_a_draining_transfer_source() -> None:
 
 
 def test_response_to_an_earlier_epoch_does_not_match_a_current_request() -> None:
-    # From `sim --faults hell --seed 246`: a slow response to the coordinator's previous epoch has
-    # the same request number as a read of another key.
+    # Found by `sim --faults hell --seed 246`. A response to a request from before the coordinator's
+    # restart arrives late, and has the same request number as a new read of another key.
     world = formed(4, 1)
     node = world.hosts[N2].node
     assert node is not None

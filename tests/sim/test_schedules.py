@@ -67,7 +67,7 @@ def test_only_a_kill_without_overlapping_faults_is_clean() -> None:
         begun("kill", 10, 1),  # This node restarts before the deadline for detecting its failure.
         begun("kill", 20, 4),
         begun("pause", 21, 1),  # This fault overlaps the previous kill.
-        begun("kill", 26, 3),  # The previous pause also overlaps this kill.
+        begun("kill", 26, 3),  # This kill comes too soon after the previous faults.
         begun("kill", 40, 3),
     ]
 

@@ -28,10 +28,12 @@ def test_no_invariant_breaks(faults: FaultsName, seed: int) -> None:
     broken = result.broken and f"{result.broken.check}: {result.broken.message}"
     assert not broken, "\n".join([*result.options.format_lines(), broken])
     assert result.operations["ok"] > 0
-    assert all(result.checked[judge] for judge in ("answers", "dots", "exact", "facts", "outcomes"))
+    assert all(
+        result.checked[invariant] for invariant in ("answers", "dots", "exact", "facts", "outcomes")
+    )
     if rooms:
         assert result.room_operations["ok"] > 20
-        assert all(result.checked[judge] for judge in ("names", "scores", "tokens"))
+        assert all(result.checked[invariant] for invariant in ("names", "scores", "tokens"))
         assert len(trial.rooms.names.open_room_names) >= ROOMS // 2
 
 
@@ -58,16 +60,17 @@ def test_reported_failure_links_its_issue_and_has_a_distinct_schedule() -> None:
 
 @pytest.mark.slow
 def test_long_partition_runs_the_same_rooms_on_both_sides() -> None:
-    # Otherwise, these runs could pass without exercising a merge.
+    # Check that the partition really creates duplicate room processes. If it didn't, the other
+    # tests could pass without ever merging two processes.
     trial = Trial(draw_options(3, "twins", 25 * SECOND, rooms=ROOMS))
     twins: set[str] = set()
 
-    def look(fact: Fact) -> None:
+    def on_fact(fact: Fact) -> None:
         if isinstance(fact.payload, RoomStarted):
             room = fact.payload.room
             serving = [p for _, p in room_processes(trial.world, room) if p.status == "serving"]
             twins.update([room] if len(serving) > 1 else [])
 
-    trial.world.watchers.append(look)
+    trial.world.watchers.append(on_fact)
     assert trial.run().broken is None
     assert len(twins) > ROOMS // 2

@@ -1,4 +1,6 @@
-"""The `voters` schedule passes, and it fails when any one safeguard of `majority` is removed."""
+"""Tests that a `majority` cluster survives the operator errors of the `voters` fault schedule, and
+that removing any one of its safeguards violates an invariant.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The wording of the simulator's responses to manual faults, and of its timeouts."""
+"""Tests of the exact text of the simulator's responses to fault commands, and of its timeout
+errors.
+"""
 
 from __future__ import annotations
 

@@ -70,7 +70,7 @@ def a_stormy_minute(seed: int) -> str:
 
 @pytest.mark.slow
 def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
-    told = [
+    reported = [
         subprocess.run(
             [sys.executable, "-c", STORY],
             env={**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.getcwd()},
@@ -81,8 +81,8 @@ def test_equal_seeds_give_equal_runs_under_any_hash_seed() -> None:
         ).stdout.strip()
         for hash_seed in ("1", "2")
     ]
-    assert told[0] == told[1]
-    assert told[0] != a_stormy_minute(12)
+    assert reported[0] == reported[1]
+    assert reported[0] != a_stormy_minute(12)
 
 
 def test_acknowledged_write_survives_a_crash() -> None:

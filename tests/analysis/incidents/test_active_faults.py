@@ -1,4 +1,4 @@
-"""Tests of the record of each node's active faults, from which incidents are derived."""
+"""Tests of how incident tracking decides which injected faults are still active on a node."""
 
 from __future__ import annotations
 
@@ -10,10 +10,11 @@ from tui.view.model import LAB
 
 
 def test_corrupted_record_is_not_treated_as_an_active_fault() -> None:
-    # Corruption is never healed, so an incident that waited for it would stay open.
-    def told(kind: FaultKind) -> IncidentLog:
+    # No event reports the end of a corruption. If corruption counted as an active fault, the node's
+    # recovery would never be reported as complete.
+    def log_after(kind: FaultKind) -> IncidentLog:
         fault = FaultInjected(kind, N4)
         return update_incident_log(IncidentLog(), Fact(LAB, 1, 1, START, START, fault))
 
-    assert told("rot").lives.fault_on(N4) is None
-    assert told("isolate").lives.fault_on(N4) is not None
+    assert log_after("rot").lives.fault_on(N4) is None
+    assert log_after("isolate").lives.fault_on(N4) is not None

@@ -1,4 +1,6 @@
-"""Tests that a healthy node has no incident, even when a partitioned node accuses it."""
+"""Tests that no failure is recorded for a healthy node, even if a partitioned node reports it as
+dead.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of incident tracking: when an incident opens, and how its stages begin and end."""
+"""Tests of incident tracking, which records each node failure and the stages of the recovery from
+it.
+"""
 
 from __future__ import annotations
 
@@ -62,8 +64,8 @@ def incident_log_of(facts: Iterable[Fact], until: int = 2**63) -> IncidentLog:
 
 
 @cache
-def incident_at(at: int, tell: Tell = story) -> Incident:
-    (incident,) = incident_log_of(tell(), at).incidents
+def incident_at(at: int, build_facts: Tell = story) -> Incident:
+    (incident,) = incident_log_of(build_facts(), at).incidents
     return incident
 
 
@@ -116,14 +118,14 @@ def test_dead_stage_ends_when_the_last_live_node_learns_of_the_death() -> None:
 
 
 def test_earliest_death_declaration_counts_even_if_it_arrives_last() -> None:
-    told = [fact for fact in story() if fact.at < KILLED + 5 * SECOND]
+    reported = [fact for fact in story() if fact.at < KILLED + 5 * SECOND]
     deaths = [
         fact
-        for fact in told
+        for fact in reported
         if isinstance(fact.payload, MemberChanged) and fact.payload.claim.state is DEAD_STATE
     ]
-    in_order = only(told)
-    late = [fact for fact in told if fact is not deaths[0]]
+    in_order = only(reported)
+    late = [fact for fact in reported if fact is not deaths[0]]
     late.insert(late.index(deaths[-1]), deaths[0])
     for name in ("suspected", "dead"):
         expected, found = in_order.stage(name), only(late).stage(name)
@@ -286,7 +288,7 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
     off = AT + 2 * SECOND
     returned = off + away
 
-    def tell(teller: Teller) -> None:
+    def build_facts(teller: Teller) -> None:
         teller.kill(N4, AT)
         for at, state in ((AT + SECOND, DEAD_STATE), (off, MemberState.REMOVED)):
             for node in others:
@@ -302,7 +304,7 @@ def test_one_view_stage_of_a_returned_member_excludes_its_downtime(
                 teller.pulse(node, returned + 20 * MS, 250 * MS)
         teller.beat(returned + 250 * MS, returned + 5 * SECOND)
 
-    incident = only(lively(tell))
+    incident = only(lively(build_facts))
     assert incident.removed
     assert incident.ended
     assert incident.stage("one view").began >= incident.stage("returned").ended > returned
@@ -480,7 +482,9 @@ def test_suspicions_of_an_isolated_node_open_no_incidents() -> None:
 
 @pytest.mark.slow
 def test_accusation_from_the_minority_side_opens_no_incident() -> None:
-    """After a partition heals, the minority side gossips its outdated death declarations."""
+    """After a network partition heals, the minority still gossips that the other nodes are dead.
+    Those stale reports must not be recorded as failures.
+    """
     facts = list(split_story())
     end, n3 = facts[-1].at, NodeId("n3")
     last = next(f for f in reversed(facts) if f.node == n3)
@@ -490,8 +494,8 @@ def test_accusation_from_the_minority_side_opens_no_incident() -> None:
     )  # fmt: skip
     assert belief.claim.accuser == "n1"
     hearsay = MemberChanged(replace(belief.claim, state=SUSPECT), ALIVE, "pushpull", NodeId("n1"))
-    told = replace(last, seq=last.seq + 1, at=end + 100 * MS, payload=hearsay)
-    assert [i.subjects for i in incident_log_of([*facts, told]).incidents] == [("n1", "n2")]
+    reported = replace(last, seq=last.seq + 1, at=end + 100 * MS, payload=hearsay)
+    assert [i.subjects for i in incident_log_of([*facts, reported]).incidents] == [("n1", "n2")]
 
 
 def test_second_kill_closes_the_incident_of_the_previous_epoch() -> None:
@@ -518,10 +522,10 @@ def test_number_of_retained_incidents_is_bounded() -> None:
 # --- invariants ------------------------------------------------------------------------------------
 
 
-@pytest.mark.parametrize("tell", [story, removed_story, paused_story, split_story])
-def test_stages_never_end_before_they_begin_or_wait_after_they_end(tell: Tell) -> None:
+@pytest.mark.parametrize("build_facts", [story, removed_story, paused_story, split_story])
+def test_stages_never_end_before_they_begin_or_wait_after_they_end(build_facts: Tell) -> None:
     book = IncidentLog()
-    for fact in tell():
+    for fact in build_facts():
         book = update_incident_log(book, fact)
         for incident in book.incidents:
             _check(incident)

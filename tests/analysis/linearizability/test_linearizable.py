@@ -333,7 +333,9 @@ def test_verdict_matches_brute_force_search(operations: tuple[ClientOperation, .
 
 @st.composite
 def unique(draw: st.DrawFn) -> tuple[ClientOperation, ...]:
-    """Generate a history with unique values and no deletes, whose reads return started writes."""
+    """Generate a history without deletes, in which each write has a unique value. No read returns
+    the value of a write that hasn't started.
+    """
     operations: list[ClientOperation] = []
     for number in range(draw(st.integers(2, 4))):
         began = draw(moments)
@@ -376,7 +378,7 @@ def test_two_thousand_operations_of_eight_clients_are_checked_quickly(deletes: f
     took = process_time() - began
     print(f"{took:.3f} s, {verdict.states} states")
     assert verdict.linearizable == "yes"
-    assert took < 4.0  # 0.1 s on an idle machine; the target is 2 s
+    assert took < 4.0  # The check takes 0.1 s on an idle machine. Its target is 2 s.
 
 
 @pytest.mark.slow
@@ -387,7 +389,8 @@ def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
     reads = [place for place, op in enumerate(operations) if op.kind == "read" and op.read_values]
     names: list[str] = []
     for place in reads[-30::3]:
-        # An empty read requires a search, because any delete could explain it.
+        # Make one read return no value. Any delete could explain that result, so the checker must
+        # run its full search.
         wrong = [
             *operations[:place],
             replace(operations[place], read_values=()),
@@ -396,7 +399,7 @@ def test_anomalies_late_in_a_long_history_are_found_quickly() -> None:
         began = process_time()
         verdict = check_key_linearizable("k", wrong)
         took = process_time() - began
-        assert took < 4.0  # 0.2 s on an idle machine; the target is 2 s
+        assert took < 4.0  # The check takes 0.2 s on an idle machine. Its target is 2 s.
         if verdict.anomaly is not None:
             print(f"{took:.3f} s, {verdict.states} states, {verdict.anomaly.sentence}")
             assert len(verdict.anomaly.operations) < 12

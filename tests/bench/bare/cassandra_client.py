@@ -23,7 +23,9 @@ HEADER = struct.Struct(">BBhBI")
 
 
 def decode(opcode: int, body: bytes) -> None:
-    """Decode a frame with the driver, each row as JSON, and each token as an integer."""
+    """Decode a CQL response frame with the Cassandra driver. Also parse each row as JSON, and each
+    ring token as an integer.
+    """
     message = protocol.ProtocolHandler.decode_message(
         4, *FEATURES, {}, 1, 0, opcode, body, None, None
     )

@@ -38,7 +38,8 @@ _SETTINGS: Final = {
     "partitioner": "org.apache.cassandra.dht.Murmur3Partitioner",
     "endpoint_snitch": "GossipingPropertyFileSnitch",
     "commitlog_sync": "batch",
-    # A mapped commit log would end the process with SIGBUS on a full tmpfs.
+    # Compression prevents a memory-mapped commit log, which would crash Cassandra with SIGBUS when
+    # the tmpfs is full.
     "commitlog_compression": [{"class_name": "LZ4Compressor"}],
     "commitlog_segment_size": "2MiB",
     "disk_failure_policy": "stop",
@@ -229,7 +230,9 @@ class Drill(System):
         return False
 
     def _agree(self, role: str = "app") -> bool:
-        """Return whether each node lists all others, with the same schema."""
+        """Return whether every node knows all of its peers, and all nodes have the same schema
+        version.
+        """
         tables = [f"SELECT schema_version FROM system.{table}" for table in ("local", "peers_v2")]
         versions = [row for node in self.rig.nodes for row in self._run(node, *tables, role=role)]
         return len(versions) == self.node_count**2 and len({*versions}) == 1
@@ -290,7 +293,7 @@ class Drill(System):
             cluster.shutdown()
 
     def _run(self, node: int, *statements: str, role: str = "app") -> list[Any]:
-        """Run statements at ALL, and return the rows of all of them."""
+        """Run CQL statements at consistency level ALL, and return their combined rows."""
         with self._session(node, role) as session:
             return [tuple(row) for s in statements for row in session.execute(_statement(s, "ALL"))]
 

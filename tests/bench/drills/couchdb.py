@@ -62,7 +62,7 @@ admin = {password}
 
 
 def _document_id(prefix: str, index: int) -> str:
-    """Return an id that CouchDB stores in the range with the given index."""
+    """Return a document ID that hashes to the shard range with the given index."""
     ids = (f"{prefix}-{number}" for number in count())
     return next(id_ for id_ in ids if crc32(id_.encode()) * RANGES >> 32 == index)
 

@@ -35,7 +35,7 @@ def draw(
     """
     if kinds is None:
         kinds = random.choices(KINDS, _WEIGHTS, k=random.choices((0, 1, 2), (1, 5, 6))[0])
-    spared = random.sample(nodes, len(nodes))
+    unaffected = random.sample(nodes, len(nodes))
     faults = []
     for kind in kinds:
         if kind in ("link", "split"):
@@ -43,8 +43,8 @@ def draw(
             faults.append(Fault(kind, tuple(sorted(random.sample(nodes, count)))))
         elif kind == "switch" or kind in switches:
             name = random.choice(switches) if kind == "switch" else kind
-            faults.append(Fault("switch", (spared.pop(),), name))
+            faults.append(Fault("switch", (unaffected.pop(),), name))
         else:
-            faults.append(Fault(kind, (spared.pop(),)))
+            faults.append(Fault(kind, (unaffected.pop(),)))
     order = ("switch", "empty-disk", "full-disk", "link", "split", "pause", "kill")
     return sorted(faults, key=lambda fault: order.index(fault.kind))

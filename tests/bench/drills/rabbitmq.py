@@ -26,7 +26,9 @@ _COOKIE: Final = "drill"
 _COOKIE_FILE: Final = WORK / ".erlang.cookie"
 _BACKUP: Final = WORK / "backup"
 _MESSAGES: Final = 1_500
-"""Number of messages in each new queue, so that reads find one while publishers are blocked."""
+"""Number of messages to preload into each queue, so that reads can still succeed while the broker
+blocks publishers.
+"""
 _CONFIGURATION: Final = "loopback_users = none\nnet_ticktime = 5\n"
 _VM_OPTIONS: Final = "+S 1:1 +SDcpu 1 +sbwt none +sbwtdcpu none +sbwtdio none"
 _QUEUES: Final = {"orders": "quorum", "events": "stream", "jobs": "classic"}
@@ -46,7 +48,9 @@ _DEFECTS: Final = """
         {global_lock, ets:lookup(global_locks, global) == []}
         | [{Group, Runs(Group)} || Group <- Groups]]]
 """
-"""An expression that lists the parts of the cluster that are incomplete according to one broker."""
+"""An Erlang expression that runs on one broker, and lists the parts of the cluster that are missing
+or not fully recovered.
+"""
 
 
 class Drill(System):
@@ -214,8 +218,8 @@ class Drill(System):
             ) from None
 
     def blamed(self, reason: Json) -> list[str]:
-        """Return the nodes that a finding names as its cause. For a RabbitMQ-specific finding other
-        than a network partition, these are all the nodes that it lists.
+        """Return the nodes that `status` blames for a problem. For a RabbitMQ-specific problem
+        other than a network partition, every listed node counts as blamed.
         """
         is_partition = reason["subcode"] in ("rabbitmq-partitioned", "pair-not-connected")
         return reason["nodes"] if reason["subcode"] and not is_partition else super().blamed(reason)

@@ -82,7 +82,9 @@ class Drill(System):
 
     def requests(self, node: int) -> list[Request]:
         def send(operation: str) -> Request:
-            """Send one command for each range, with one client to save CPU time."""
+            """Send one command to each master's slot range. All commands share one client process,
+            to save CPU time.
+            """
             command, expected = ("GET {%s}7", "7")
             if operation == "write":
                 command, expected = f"SET {{%s}}through-{node} {_VALUE}", "OK"

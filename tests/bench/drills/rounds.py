@@ -20,8 +20,8 @@ from tests.bench.drills.rules import Experience, Report, Violation, judge_predic
 from tests.bench.drills.system import BeyondRepairError, Json, System
 
 ATTEMPTS: Final = 5
-"""Maximum number of attempts to compare `status` with the client's results while they keep
-changing.
+"""Maximum number of times to compare `status` with the results of client requests. The comparison
+is repeated if those results change while `status` runs.
 """
 
 

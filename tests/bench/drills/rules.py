@@ -39,7 +39,9 @@ class Experience(NamedTuple):
 
     @property
     def failing(self) -> frozenset[str]:
-        """The operations ("read", "write") with a failed request. Both fail if no node runs."""
+        """The kinds of operation, "read" or "write", of which at least one request failed. If no
+        node is running, both kinds count as failed.
+        """
         if not self.requests:
             return frozenset(("read", "write"))
         return frozenset(r.operation for each in self.requests.values() for r in each if r.error)

@@ -23,7 +23,9 @@ class Request(NamedTuple):
     operation: str
     """Either "read" or "write"."""
     subject: str
-    """The range, queue or key, with the consistency level if the drill uses several."""
+    """The key range, queue or key that the request accessed. It includes the consistency level if
+    the test uses several levels.
+    """
     error: str = ""
     """The client's error message, or an empty string if the request succeeded."""
 
@@ -51,7 +53,9 @@ class System(ABC):
     disk_mb: ClassVar[int] = 512
     """The size limit of each disk. Only the used part takes memory."""
     detection_s: ClassVar[float]
-    """Seconds that the system needs to detect a fault and fail over, with the drill's settings."""
+    """Seconds that the system needs to detect a fault and fail over, with the timeouts that this
+    test configures.
+    """
     recovery_s: ClassVar[float] = 120.0
     """Seconds that the cluster may take to recover after a repair."""
     settings: ClassVar[str]
@@ -89,7 +93,7 @@ class System(ABC):
 
     @abstractmethod
     def name(self, node: int) -> str:
-        """Return the name by which `status` calls a node."""
+        """Return the name under which a node appears in the output of `status`."""
 
     @abstractmethod
     def requests(self, node: int) -> list[Request]:
@@ -120,7 +124,9 @@ class System(ABC):
             self.start(node)
 
     def is_readable(self, node: int) -> bool:
-        """Return whether a running node accepts clients, so that `status` must not exit with 3."""
+        """Return whether a running node accepts client connections. If it does, `status` must not
+        report the cluster as unreachable (exit status 3).
+        """
         return True
 
     def claim(self, reason: Json) -> str | None:
@@ -132,7 +138,7 @@ class System(ABC):
         return "write" if reason["word"] == "writes-refused" else None
 
     def blamed(self, reason: Json) -> list[str]:
-        """Return the nodes that a finding names as its cause."""
+        """Return the nodes that `status` blames for one reported problem."""
         return [
             *reason["must_start"],
             *(reason["nodes"] if reason["word"] == "member-away" else ()),

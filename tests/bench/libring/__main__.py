@@ -81,7 +81,9 @@ class Drill:
         self._configuration = configuration
         self._nodes: dict[str, Beam] = {}
         self._is_refused = configuration.accepts_inspector and configuration.adds_hidden_nodes
-        """Whether the inspector must stay disconnected, because libring would add it to the rings."""
+        """Whether masterless must not connect to the nodes, because libring would add it to their
+        hash rings as a member.
+        """
 
     async def boot(self, names: tuple[str, ...], delay_s: int) -> None:
         """Start the nodes, or kill and restart them, and wait until they have booted."""
@@ -123,7 +125,9 @@ class Drill:
         await self._judge()
 
     async def first_connection_round(self, number: int) -> None:
-        """Start the inspector during a boot. In odd rounds, stop it as soon as the rings exist."""
+        """Start masterless while an Elixir node is booting. In odd-numbered rounds, stop masterless
+        as soon as the node has created its hash rings.
+        """
         booting = asyncio.create_task(self.boot(NODES, 12))
         await asyncio.sleep(4)
         inspector = await self._inspect(number)

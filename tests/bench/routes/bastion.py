@@ -80,7 +80,9 @@ class Laptop:
         return ["nsenter", "--net=/run/netns/laptop", "unshare", "-m", "sh", "-c", script, "sh", *words]  # fmt: skip
 
     def start(self, *arguments: str, direct: bool = False) -> subprocess.Popen[str]:
-        """Start masterless on the laptop, or with `direct` on the bastion."""
+        """Start masterless in the client's network namespace. If `direct` is true, start it on the
+        bastion host instead.
+        """
         words = (sys.executable, ROOT / "masterless.py", *arguments)
         return subprocess.Popen(
             words if direct else self.command(*words),
@@ -103,7 +105,9 @@ class Laptop:
         return process.returncode, output, errors
 
     def status(self, *arguments: str, direct: bool = False) -> dict[str, Any]:
-        """Return the document of `status --json`, with the exit status as "exit"."""
+        """Run `status --json`, and return its parsed output with the exit status added under the
+        key "exit".
+        """
         code, output, errors = self.run("status", "--json", *arguments, direct=direct)
         assert output, errors
         return json.loads(output) | {"exit": code}
@@ -137,7 +141,8 @@ class Sshd:
         """Start or restart the server, with further lines of configuration."""
         self.stop()
         assert SSHD is not None
-        helpers = Path(SSHD).parents[1] / "lib/openssh"  # OpenSSH 9.8 has split the server.
+        # Since OpenSSH 9.8, sshd needs separate helper programs.
+        helpers = Path(SSHD).parents[1] / "lib/openssh"
         paths = [
             f"Sshd{part.title()}Path {helpers}/sshd-{part}"
             for part in ("session", "auth")
@@ -147,7 +152,8 @@ class Sshd:
             (*paths, *settings)
         )
         (HOME / "sshd_config").write_text(text + "\n")
-        # As root, sshd would switch to users that this namespace lacks. Its sessions end with it.
+        # Run sshd as a normal user, because as root it would switch to accounts that don't exist
+        # here. The PID namespace kills all sessions when sshd exits.
         account = ("--map-user=1000", "--map-group=1000", "--pid", "--kill-child")
         with (WORK / "sshd.log").open("ab") as log:
             self._process = subprocess.Popen(
@@ -163,7 +169,9 @@ class Sshd:
 
 
 def laptop_processes(*names: str) -> list[list[str]]:
-    """Return the arguments of the laptop's processes that run or watch one of these programs."""
+    """Return the command line of each process in the client's network namespace that mentions one
+    of these programs.
+    """
     laptop, found = os.stat("/run/netns/laptop").st_ino, []
     for process in Path("/proc").glob("[0-9]*"):
         try:

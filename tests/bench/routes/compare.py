@@ -34,7 +34,8 @@ def compare(system: System, laptop: Laptop, state: str) -> bool:
 
     The comparison is repeated until the direct results before and after the SSH run are equal.
     """
-    # Erlang keeps no list of members, so a node that isn't listed might just have left.
+    # Pass the addresses of all Erlang nodes. Erlang has no persistent member list, so `status`
+    # could otherwise mistake a failed node for one that has left.
     listed = system.rig.nodes if isinstance(system, Erlang) else system.rig.nodes[:1]
     arguments = (system.address(listed), *system.status_options)
     route = SLOW_ROUTE if state == "slow-link" else "ssh://bastion"
@@ -54,7 +55,9 @@ def compare(system: System, laptop: Laptop, state: str) -> bool:
 
 
 def suggests_route(system: System, laptop: Laptop, state: str) -> bool:
-    """Return whether `status` suggests a route if only the ports of one node are forwarded."""
+    """Return whether `status` recommends the `--via` tunnel option when only one node is reachable,
+    through forwarded ports.
+    """
     host = system.rig.host(1)
     address = re.sub(rf"{host}|(?<=@)n1\b", "127.0.0.1", system.address([1]))
     ports = set(re.findall(r":(\d+) ", system.rig.run(["ss", "-Hltn"], on=1)))
@@ -63,7 +66,8 @@ def suggests_route(system: System, laptop: Laptop, state: str) -> bool:
         listeners = laptop.command("ss", "-4Hltn")
         until(lambda: len(system.rig.run(listeners).splitlines()) == len(ports), "the forwards")
         document = laptop.status(address, *system.status_options)
-    # Serf doesn't announce the RPC address, so only the listed agents are read.
+    # Serf needs no tunnel. Its agents don't advertise their RPC addresses, so `status` contacts
+    # only the agents on its command line.
     is_right = document["exit"] == 0 and ("--via" in document["verdict"] or "serf" in address)
     print(f"{state}: {'right' if is_right else 'WRONG'}: {document['verdict']}", flush=True)
     return is_right

@@ -33,7 +33,8 @@ ROLE: Final = [
     {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "list"]},
     {"apiGroups": [""], "resources": ["pods/portforward"], "verbs": ["create"]},
 ]
-"""The rules of the role in the manual. The laptop has no other permission."""
+"""The Kubernetes RBAC rules that the manual recommends. The test's client has no other permissions.
+"""
 _FILES: Final = WORK / "kubernetes"
 _KUBELET_PORT: Final = 10_250
 _SYN_STREAM, _SYN_REPLY, _RST_STREAM, _PING, _FIN = 1, 2, 3, 6, 1
@@ -53,7 +54,9 @@ def is_installed() -> bool:
 
 
 class Kubernetes:
-    """The API server. The laptop gets `kubectl`, and a kubeconfig with the context `lab/one`."""
+    """A real Kubernetes API server. The test's client gets `kubectl`, and a kubeconfig with the
+    context `lab/one`.
+    """
 
     def __init__(self, rig: Rig, laptop: Laptop) -> None:
         self.rig = rig

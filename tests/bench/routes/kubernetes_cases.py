@@ -87,7 +87,7 @@ def test_erlang_pod_with_a_new_address_is_followed(laptop: Laptop, cluster: Kube
         erlang.start(3)
         cluster.add_pod("cart-2", 3, "cart")
         output.wait_for(FINE, erlang.name(3))
-        laptop.rig.kill(3)  # A Deployment gives the next pod another name.
+        laptop.rig.kill(3)  # As in a Deployment, the replacement pod will have a different name.
         cluster.delete_pod("cart-2")
         output.wait_for('"fine":false')
         erlang.start(4)

@@ -1,1 +1,1 @@
-"""The cost of every screen in a terminal: `python -m tests.bench.screens`."""
+"""A benchmark of the CPU time of each dashboard screen. Run `python -m tests.bench.screens`."""

@@ -1,4 +1,6 @@
-"""The input of the dashboard's benchmarks: the facts of a simulated cluster of five nodes with clients."""
+"""Generates the input of the dashboard benchmarks: the events of a simulated five-node cluster
+under client load.
+"""
 
 from __future__ import annotations
 

@@ -53,7 +53,9 @@ def write(path: Path, minutes: int) -> dict[str, float]:
 
 
 def shares(path: Path, facts: int) -> dict[str, float]:
-    """Compute the bytes per fact for each record type."""
+    """Return the bytes that each type of record takes in a recording, divided by the number of
+    recorded events.
+    """
     sizes: Counter[str] = Counter()
     with path.open("rb") as file:
         file.seek(len(MAGIC))
@@ -114,7 +116,7 @@ def torn(path: Path) -> dict[str, float]:
 
 
 def main() -> None:
-    """Print the figures."""
+    """Run the benchmark and print its results."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--minutes", type=int, default=60)
     parser.add_argument("--read", type=Path, help="Existing recording to open and seek in")

@@ -19,34 +19,34 @@ from cluster.experiments.compare.results import ArchitectureResult
 from cluster.experiments.compare.simulated import ComparisonJob, simulate_and_evaluate
 
 
-def held(bar: Expectation, seeds: range) -> None:
-    """Assert that the seeds meet the expectation, and print each shortfall."""
+def held(expectation: Expectation, seeds: range) -> None:
+    """Assert that enough seeds give an architecture's expected result, and print each deviation."""
     short: dict[int, list[str]] = {}
     for seed in seeds:
-        row = simulate_and_evaluate(expectation_job(bar, seed))
-        if lacks := bar.shortfalls(row):
+        row = simulate_and_evaluate(expectation_job(expectation, seed))
+        if lacks := expectation.shortfalls(row):
             short[seed] = lacks
             print(f"seed {seed}: {'; '.join(lacks)} ({row.verdict})")
-    assert len(seeds) - len(short) >= bar.share_min * len(seeds), short
+    assert len(seeds) - len(short) >= expectation.share_min * len(seeds), short
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bar", EXPECTATIONS, ids=lambda bar: bar.name)
-def test_an_expectation_is_met_on_some_seeds(bar: Expectation) -> None:
-    held(bar, range(1, 4))
+@pytest.mark.parametrize("expectation", EXPECTATIONS, ids=lambda expectation: expectation.name)
+def test_an_expectation_is_met_on_some_seeds(expectation: Expectation) -> None:
+    held(expectation, range(1, 4))
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("bar", EXPECTATIONS, ids=lambda bar: bar.name)
-def test_an_expectation_is_met_on_many_seeds(bar: Expectation) -> None:
-    held(bar, range(101, 116))
+@pytest.mark.parametrize("expectation", EXPECTATIONS, ids=lambda expectation: expectation.name)
+def test_an_expectation_is_met_on_many_seeds(expectation: Expectation) -> None:
+    held(expectation, range(101, 116))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("bar", KEPT_PROMISES, ids=lambda bar: bar.name)
-def test_guarantees_hold_under_any_fault_schedule(bar: Expectation) -> None:
-    held(bar, range(1, 2))
+@pytest.mark.parametrize("expectation", KEPT_PROMISES, ids=lambda expectation: expectation.name)
+def test_guarantees_hold_under_any_fault_schedule(expectation: Expectation) -> None:
+    held(expectation, range(1, 2))
 
 
 def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
@@ -60,8 +60,8 @@ def test_seeds_of_an_expectation_vary_the_load_and_duration() -> None:
 
 @cache
 def split(architecture: str, seed: int) -> ArchitectureResult:
-    bar = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
-    row = simulate_and_evaluate(expectation_job(bar, seed))
+    expectation = next(b for b in EXPECTATIONS if b.name == f"{architecture}/split-2-3")
+    row = simulate_and_evaluate(expectation_job(expectation, seed))
     print(f"seed {seed}: {row.single}")
     return row
 

@@ -83,10 +83,10 @@ def test_results_are_equal_in_process_and_in_workers() -> None:
     here = compare_architectures("pause-master", SEED, names)
     heard: list[tuple[int, int]] = []
 
-    def told(done: int, total: int, _what: str) -> None:
+    def record_progress(done: int, total: int, _what: str) -> None:
         heard.append((done, total))
 
-    found = list(compare_all(("pause-master", "kill-one"), SEED, names, told))
+    found = list(compare_all(("pause-master", "kill-one"), SEED, names, record_progress))
     assert found[0] == here
     assert [each.schedule for each in found] == ["pause-master", "kill-one"]
     assert heard[0] == (0, 4)

@@ -113,7 +113,8 @@ def test_order_is_violated_only_with_jitter_and_without_causal_delivery() -> Non
             assert readings.waiting_most <= CausalConfig().waiting_max
             assert (readings.unread, readings.refused) == (0, 0)
             early[jitter, ordered] = readings.too_early
-    # FIFO links and a stable tree preserve the order without causal delivery.
+    # A reply overtakes its question only with network jitter and without causal delivery. Without
+    # jitter, FIFO links and a stable tree already preserve the order.
     assert early.pop((True, False)) > 0
     assert set(early.values()) == {0}
 

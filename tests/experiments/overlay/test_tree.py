@@ -1,4 +1,6 @@
-"""Tests of Plumtree: duplicates prune links, gaps graft them, and all state is bounded."""
+"""Tests of the Plumtree broadcast protocol. A duplicate message removes a link from the tree, a
+missing message adds a link, and memory use is bounded.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,9 @@ def test_broadcast_is_announced_on_lazy_links_except_to_its_senders() -> None:
 
 
 def test_link_grafted_before_the_announcement_still_receives_it() -> None:
-    """The peer missed the eager push, so it would lose the broadcast without the announcement."""
+    """The peer joins the tree after the broadcast was pushed. It must still receive the `IHave`
+    announcement, or it would never learn of the broadcast.
+    """
     mine = tree(A, B)
     mine.receive(Prune(), B, 0)
     mine.receive(EagerPush(FIRST, 1), A, 1)
@@ -101,7 +105,8 @@ def test_missing_broadcast_is_requested_from_each_announcer_in_turn() -> None:
     assert B in mine.eager
     assert mine.on_timer((MISSING, dot), again.at)[0] == SendToPeer(C, Graft(dot))
     assert mine.on_timer((MISSING, dot), again.at * 2) == []
-    # After all announcers were tried, a new announcement restarts the timer.
+    # Every peer that announced the missing broadcast has been asked for it. A new announcement must
+    # restart the retry timer.
     assert mine.receive(IHave((dot,)), C, again.at * 3) != []
 
 
@@ -140,8 +145,8 @@ def test_all_retained_state_is_bounded() -> None:
     mine = tree(A, B, config=config)
     for number in range(1, 30):
         mine.receive(EagerPush(BroadcastMessage(Dot(A, number)), 1), A, 0)
-    (told,) = mine.on_link_up(C, 0)
-    assert told == SendToPeer(C, IHave(tuple(Dot(A, number) for number in (27, 28, 29))))
+    (announcement,) = mine.on_link_up(C, 0)
+    assert announcement == SendToPeer(C, IHave(tuple(Dot(A, number) for number in (27, 28, 29))))
     assert mine.receive(Graft(Dot(A, 1)), B, 0) == []
     waits = mine.receive(IHave(tuple(Dot(B, number) for number in range(1, 9))), B, 0)
     assert len(waits) == 2

@@ -40,7 +40,7 @@ def linked(view: PartialView, *peers: PeerId) -> PartialView:
     return view
 
 
-def told(effects: list[object]) -> list[tuple[PeerId, object]]:
+def sent_messages(effects: list[object]) -> list[tuple[PeerId, object]]:
     return [(effect.to, effect.message) for effect in effects if isinstance(effect, SendToPeer)]
 
 
@@ -77,8 +77,10 @@ def test_links_are_symmetric_when_no_messages_are_in_flight(
 def test_a_join_is_always_accepted_and_announced_to_the_others() -> None:
     view = linked(alone(), B, C)
     effects = view.receive(JoinOverlay(7), D, 0)
-    assert (D, AcceptLink(7)) in told([*effects])
-    assert {to for to, message in told([*effects]) if type(message).__name__ == "ForwardJoin"} == {
+    assert (D, AcceptLink(7)) in sent_messages([*effects])
+    assert {
+        to for to, message in sent_messages([*effects]) if type(message).__name__ == "ForwardJoin"
+    } == {
         B,
         C,
     }
@@ -87,10 +89,12 @@ def test_a_join_is_always_accepted_and_announced_to_the_others() -> None:
 
 def test_full_view_accepts_only_high_priority_requests_and_evicts_a_peer() -> None:
     view = linked(alone(), B, C, D)
-    assert told([*view.receive(RequestLink(4, high_priority=False), E, 0)]) == [(E, RefuseLink(4))]
+    assert sent_messages([*view.receive(RequestLink(4, high_priority=False), E, 0)]) == [
+        (E, RefuseLink(4))
+    ]
     effects = view.receive(RequestLink(5, high_priority=True), E, 0)
     (gone,) = [effect.peer for effect in effects if isinstance(effect, LinkDown)]
-    assert told([*effects]) == [(gone, DropLink()), (E, AcceptLink(5))]
+    assert sent_messages([*effects]) == [(gone, DropLink()), (E, AcceptLink(5))]
     assert LinkUp(E) in effects
     assert gone in view.passive
 
@@ -99,10 +103,10 @@ def test_dead_neighbour_is_replaced_from_the_passive_view_immediately() -> None:
     view = linked(alone(), B, C)
     view.receive(Shuffle(D, 0, (D, E)), B, 0)
     assert sorted(view.passive) == [D, E]
-    ((asked, request),) = told([*view.on_link_lost(B, 1)])
+    ((asked, request),) = sent_messages([*view.on_link_lost(B, 1)])
     assert asked in (D, E)
     assert request == RequestLink(1, high_priority=False)
-    assert told([*view.receive(RefuseLink(1), asked, 2)]) == [
+    assert sent_messages([*view.receive(RefuseLink(1), asked, 2)]) == [
         (D if asked == E else E, RequestLink(2, high_priority=False))
     ]
 
@@ -110,21 +114,21 @@ def test_dead_neighbour_is_replaced_from_the_passive_view_immediately() -> None:
 def test_only_a_peer_without_neighbours_sends_a_high_priority_request() -> None:
     view = linked(alone(), B)
     view.receive(Shuffle(D, 0, (D,)), B, 0)
-    assert told([*view.on_link_lost(B, 1)]) == [(D, RequestLink(1, high_priority=True))]
+    assert sent_messages([*view.on_link_lost(B, 1)]) == [(D, RequestLink(1, high_priority=True))]
 
 
 def test_isolated_peer_rejoins_through_its_contacts_at_a_limited_rate() -> None:
     view = PartialView(A, SMALL, Random(1))
     view.start((B, C), 0)
-    assert told([*view.on_link_lost(B, 1)]) == []
-    ((contact, message),) = told([*view.on_timer(PROMOTE, 2)])
+    assert sent_messages([*view.on_link_lost(B, 1)]) == []
+    ((contact, message),) = sent_messages([*view.on_timer(PROMOTE, 2)])
     assert contact in (B, C)
     assert isinstance(message, JoinOverlay)
 
 
 def test_acceptance_of_an_abandoned_request_drops_the_link() -> None:
     view = alone()
-    assert told([*view.receive(AcceptLink(9), B, 0)]) == [(B, DropLink())]
+    assert sent_messages([*view.receive(AcceptLink(9), B, 0)]) == [(B, DropLink())]
     assert B not in view.active
 
 
@@ -135,12 +139,12 @@ def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
     view = alone(HyParViewConfig(active_max=1, active_min=1))
     linked(view, C)
     view.receive(Shuffle(B, 0, (B,)), C, 0)
-    assert told([*view.on_link_lost(C, 1)]) == [(B, RequestLink(1, high_priority=True))]
+    assert sent_messages([*view.on_link_lost(C, 1)]) == [(B, RequestLink(1, high_priority=True))]
     view.receive(RequestLink(1, high_priority=True), B, 2)
     effects = view.receive(RequestLink(1, high_priority=True), D, 3)
-    assert (B, DropLink()) in told([*effects])
-    assert (B, RequestLink(2, high_priority=True)) in told([*view.on_link_lost(D, 4)])
-    assert told([*view.receive(AcceptLink(1), B, 5)]) == []
+    assert (B, DropLink()) in sent_messages([*effects])
+    assert (B, RequestLink(2, high_priority=True)) in sent_messages([*view.on_link_lost(D, 4)])
+    assert sent_messages([*view.receive(AcceptLink(1), B, 5)]) == []
     view.receive(AcceptLink(2), B, 6)
     assert list(view.active) == [B]
 
@@ -148,7 +152,7 @@ def test_stale_acceptance_does_not_drop_the_link_of_a_newer_request() -> None:
 def test_shuffle_ends_with_a_reply_and_keeps_the_passive_view_bounded() -> None:
     view = linked(alone(), B)
     names = tuple(PeerId(f"x{number}") for number in range(50))
-    ((to, reply),) = told([*view.receive(Shuffle(C, 0, names), B, 0)])
+    ((to, reply),) = sent_messages([*view.receive(Shuffle(C, 0, names), B, 0)])
     assert to == C
     assert isinstance(reply, ShuffleReply)
     assert len(view.passive) <= SMALL.passive_max

@@ -87,7 +87,8 @@ def test_broken_link_causes_false_deaths_only_without_indirect_probes() -> None:
     assert values(record, "false-deaths") == (8, 0)
     assert values(record, "direct-acks") == (0, 0)
     missed = values(record, "missed-pings")[1]
-    # Each probe uses three proxies, and only one path is broken.
+    # After a missed ping, three other nodes probe the target indirectly. Their links work, so each
+    # missed ping yields several acks.
     assert values(record, "indirect-acks")[1] >= 2 * missed
 
 
@@ -155,7 +156,7 @@ def test_unbounded_queue_stops_serving_under_overload_unlike_a_bounded_one() -> 
     outcome = judged(run_queue_experiment(PairRun(SEED), duration_us=3 * SECOND))
     wrong, right = values(outcome, "acknowledged-late")
     assert wrong == 0
-    assert right > 15  # One process serves a fifth of the arriving requests.
+    assert right > 15  # The load is five times the capacity, so about 20% of requests succeed.
     wrong, right = values(outcome, "queue-growth")
     assert wrong > 50 * abs(right)
 
@@ -207,7 +208,8 @@ def test_sixth_node_moves_most_keys_under_modulo_and_a_sixth_on_the_ring() -> No
 
 def test_partitions_balance_load_better_than_one_token_per_node() -> None:
     wrong, right = values(judged(run_experiment("one-token", SEED)), "max-load")
-    # The expected load of the busiest of five nodes is 1 + 1/2 + 1/3 + 1/4 + 1/5.
+    # With one random token per node, the busiest of five nodes is expected to have 1 + 1/2 + 1/3 +
+    # 1/4 + 1/5 = 2.28 times the mean load.
     assert wrong == pytest.approx(2.28, abs=0.25)
     assert 1 <= right < 1.2
 

@@ -41,14 +41,14 @@ def test_claims_hold_for_every_seed(seed: int) -> None:
 @pytest.mark.parametrize("make", WAYS)
 def test_scores_are_correct_under_any_interleaving(make: type[ActorRoom]) -> None:
     for seed in SEEDS:
-        told = run_room(make, seed)
+        history = run_room(make, seed)
         scores = [0] * TEAMS
         for answer in (answer for mine in random_answers(seed) for answer in mine):
             scores[answer.team] += answer.points
-        assert told.final_state.board.scores == tuple(scores), f"seed {seed}"
-        assert told.final_state.board.total == told.submitted == sum(scores)
-        assert (told.answers, told.reads) == (PLAYERS * ANSWERS, SPECTATOR_READS)
-        assert told.final_state.torn == 0
+        assert history.final_state.board.scores == tuple(scores), f"seed {seed}"
+        assert history.final_state.board.total == history.submitted == sum(scores)
+        assert (history.answers, history.reads) == (PLAYERS * ANSWERS, SPECTATOR_READS)
+        assert history.final_state.torn == 0
 
 
 def test_unsynchronized_room_loses_updates_on_every_seed() -> None:

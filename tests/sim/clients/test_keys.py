@@ -29,10 +29,10 @@ def test_masterless_history_is_not_linearizable_because_of_siblings() -> None:
     assert found.result == "no"
     assert found.left_out > 0
     assert found.anomalies[0].name == "two values at once"
-    judge = next(each for each in trial.invariants if isinstance(each, HistoryInvariant))
-    assert judge.measures is not None
-    assert judge.measures.lost_count == 0
-    assert judge.measures.acknowledged > 20
+    invariant = next(each for each in trial.invariants if isinstance(each, HistoryInvariant))
+    assert invariant.measures is not None
+    assert invariant.measures.lost_count == 0
+    assert invariant.measures.acknowledged > 20
 
 
 def test_acknowledgement_after_a_timeout_completes_the_operation() -> None:

@@ -1,4 +1,6 @@
-"""Tests of the links that reproduce a simulation: their format, their limits and their replay."""
+"""Tests of the shareable URLs that reproduce a simulation: their format, their limits and their
+replay.
+"""
 
 from __future__ import annotations
 

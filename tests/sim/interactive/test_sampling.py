@@ -1,4 +1,6 @@
-"""Tests of large simulations, which report facts for a sample of nodes and totals for all nodes."""
+"""Tests of large simulations, which report detailed events for only a sample of the nodes, and
+totals for the whole cluster.
+"""
 
 from __future__ import annotations
 
@@ -27,9 +29,9 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     """Return the cluster views before and after killing a node that is outside the sample of
     reporting nodes, and that node's name.
     """
-    theatre = WatchSession(Setup(3, 120, rooms=0))
-    facts: list[Fact] = play(theatre, START + 5 * SECOND)
-    watched = set(theatre.simulation.watched)
+    session = WatchSession(Setup(3, 120, rooms=0))
+    facts: list[Fact] = play(session, START + 5 * SECOND)
+    watched = set(session.simulation.watched)
     assert len(watched) == WATCHED
     assert {f.node for f in facts} <= watched | {FAULT_SOURCE}
     for fact in facts:
@@ -44,9 +46,9 @@ def watch_a_large_world() -> tuple[ClusterView, ClusterView, str]:
     assert (view.sample.nodes, view.sample.agreeing, view.sample.views) == (120, 120, 1)
     healthy = view
 
-    killed = next(name for name in theatre.simulation.faults.expected if name not in watched)
-    assert not theatre.handle_command(ManualFault("kill", killed)).refused
-    view = fold(view, play(theatre, START + 12 * SECOND))
+    killed = next(name for name in session.simulation.faults.expected if name not in watched)
+    assert not session.handle_command(ManualFault("kill", killed)).refused
+    view = fold(view, play(session, START + 12 * SECOND))
     return healthy, view, killed
 
 

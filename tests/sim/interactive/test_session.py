@@ -32,28 +32,30 @@ from cluster.sim.simulator import START
 from cluster.values.members import NodeId
 
 LONG_US = 10_000_000
-"""Real-time budget that no command in these tests exhausts."""
+"""A wall-clock time limit in microseconds, which is so long that no command in these tests reaches
+it.
+"""
 
 
-def play(theatre: WatchSession, until: int, thin: int = 1) -> list[Fact]:
-    """Run until the given time, and return all facts."""
+def play(watch: WatchSession, until: int, thin: int = 1) -> list[Fact]:
+    """Run the simulation until the given time, and return the events that it reported."""
     facts: list[Fact] = []
     while True:
-        answer = theatre.handle_command(Play(until, LONG_US, thin))
+        answer = watch.handle_command(Play(until, LONG_US, thin))
         facts += answer.facts
         if not answer.behind:
             assert answer.now >= until
             return facts
 
 
-def digest(theatre: WatchSession) -> str:
+def digest(watch: WatchSession) -> str:
     """Return the digest of the simulation's state."""
-    return theatre.simulation.world.digest()
+    return watch.simulation.world.digest()
 
 
-def do(theatre: WatchSession, verb: str, name: str = "") -> WatchResponse:
+def do(watch: WatchSession, verb: str, name: str = "") -> WatchResponse:
     """Send a command that must be accepted."""
-    answer = theatre.handle_command(ManualFault(verb, name))
+    answer = watch.handle_command(ManualFault(verb, name))
     assert not answer.refused, answer.refused
     return answer
 
@@ -64,125 +66,125 @@ def do(theatre: WatchSession, verb: str, name: str = "") -> WatchResponse:
 def test_step_sizes_do_not_affect_the_result(cuts: list[int], steps: list[bool]) -> None:
     whole = play(straight := WatchSession(Setup(11, 4, "kills", 30 * SECOND)), START + 9 * SECOND)
     cut: list[Fact] = []
-    theatre = WatchSession(Setup(11, 4, "kills", 30 * SECOND))
+    watch = WatchSession(Setup(11, 4, "kills", 30 * SECOND))
     for each in cuts:
-        now = theatre.simulation.world.now
-        cut += play(theatre, min(START + 9 * SECOND, now + each))
+        now = watch.simulation.world.now
+        cut += play(watch, min(START + 9 * SECOND, now + each))
     for event in steps:
-        if theatre.simulation.world.now < START + 8 * SECOND:
-            cut += theatre.handle_command(StepOnce("event" if event else "fact", LONG_US)).facts
-    cut += play(theatre, START + 9 * SECOND)
+        if watch.simulation.world.now < START + 8 * SECOND:
+            cut += watch.handle_command(StepOnce("event" if event else "fact", LONG_US)).facts
+    cut += play(watch, START + 9 * SECOND)
     assert cut == whole
-    assert digest(theatre) == digest(straight)
+    assert digest(watch) == digest(straight)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_rewind_reproduces_the_same_state(seed: int) -> None:
     rng = Random(seed)
-    theatre = WatchSession(Setup(seed, 5, "hell", 30 * SECOND))
-    facts = play(theatre, START + 6 * SECOND)
+    watch = WatchSession(Setup(seed, 5, "hell", 30 * SECOND))
+    facts = play(watch, START + 6 * SECOND)
     for verb, name in (("kill", "n2"), ("isolate", "n4"), ("add", "")):
-        answer = theatre.handle_command(ManualFault(verb, name))
+        answer = watch.handle_command(ManualFault(verb, name))
         facts += answer.facts
-        facts += play(theatre, theatre.simulation.world.now + rng.randrange(1, 2 * SECOND))
-    then, past = theatre.simulation.world.now, digest(theatre)
-    play(theatre, then + 4 * SECOND)
-    assert digest(theatre) != past
+        facts += play(watch, watch.simulation.world.now + rng.randrange(1, 2 * SECOND))
+    then, past = watch.simulation.world.now, digest(watch)
+    play(watch, then + 4 * SECOND)
+    assert digest(watch) != past
 
-    first = theatre.handle_command(Rewind(then))
+    first = watch.handle_command(Rewind(then))
     assert first.restarted
-    assert first.facts + play(theatre, then) == facts
-    assert digest(theatre) == past, f"seed {seed}"
+    assert first.facts + play(watch, then) == facts
+    assert digest(watch) == past, f"seed {seed}"
 
 
 @pytest.mark.slow
 def test_commands_after_a_rewind_replace_the_old_future() -> None:
-    theatre = WatchSession(Setup(5, 5))
-    play(theatre, START + 8 * SECOND)
-    do(theatre, "kill", "n3")
-    play(theatre, START + 12 * SECOND)
-    killed = digest(theatre)
+    watch = WatchSession(Setup(5, 5))
+    play(watch, START + 8 * SECOND)
+    do(watch, "kill", "n3")
+    play(watch, START + 12 * SECOND)
+    killed = digest(watch)
 
-    theatre.handle_command(Rewind(START + 7 * SECOND))
-    play(theatre, START + 12 * SECOND)
-    assert theatre.simulation.world.host("n3").running, "nobody has killed it in this past"
-    assert digest(theatre) != killed
+    watch.handle_command(Rewind(START + 7 * SECOND))
+    play(watch, START + 12 * SECOND)
+    assert watch.simulation.world.host("n3").running, "nobody has killed it in this past"
+    assert digest(watch) != killed
 
 
 def test_faults_are_rejected_during_a_rewind() -> None:
-    theatre = WatchSession(Setup(5, 4))
-    play(theatre, START + 5 * SECOND)
-    do(theatre, "kill", "n2")
-    play(theatre, START + 6 * SECOND)
-    theatre.handle_command(Rewind(START + 6 * SECOND))
-    assert theatre.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
+    watch = WatchSession(Setup(5, 4))
+    play(watch, START + 5 * SECOND)
+    do(watch, "kill", "n2")
+    play(watch, START + 6 * SECOND)
+    watch.handle_command(Rewind(START + 6 * SECOND))
+    assert watch.handle_command(ManualFault("kill", "n3")).rejection == "rewinding"
 
 
 @pytest.mark.slow
 def test_commands_are_rejected_during_a_rewind_without_faults_to_replay() -> None:
-    theatre = WatchSession(Setup(5, 4))
-    play(theatre, START + 6 * SECOND)
-    theatre.handle_command(Rewind(START + 5 * SECOND))
-    play(theatre, START + 4 * SECOND)
-    before = theatre.simulation.world.now
-    assert theatre.handle_command(ManualFault("add")).rejection == "rewinding"
-    assert theatre.handle_command(StepOnce("event", LONG_US)).rejection == "rewinding"
-    assert theatre.simulation.world.now == before, "it is on its way, and nobody turns it"
-    play(theatre, START + 5 * SECOND)
-    do(theatre, "add")
+    watch = WatchSession(Setup(5, 4))
+    play(watch, START + 6 * SECOND)
+    watch.handle_command(Rewind(START + 5 * SECOND))
+    play(watch, START + 4 * SECOND)
+    before = watch.simulation.world.now
+    assert watch.handle_command(ManualFault("add")).rejection == "rewinding"
+    assert watch.handle_command(StepOnce("event", LONG_US)).rejection == "rewinding"
+    assert watch.simulation.world.now == before, "it is on its way, and nobody turns it"
+    play(watch, START + 5 * SECOND)
+    do(watch, "add")
 
 
 @pytest.mark.slow
 def test_every_manual_fault_can_be_undone() -> None:
-    theatre = WatchSession(Setup(2, 5))
-    world = theatre.simulation.world
-    play(theatre, START + 5 * SECOND)
-    do(theatre, "kill", "n2")
+    watch = WatchSession(Setup(2, 5))
+    world = watch.simulation.world
+    play(watch, START + 5 * SECOND)
+    do(watch, "kill", "n2")
     assert world.host("n2").node is None
-    assert theatre.handle_command(ManualFault("kill", "n2")).refused
-    do(theatre, "start", "n2")
+    assert watch.handle_command(ManualFault("kill", "n2")).refused
+    do(watch, "start", "n2")
     assert world.host("n2").running
-    do(theatre, "pause", "n3")
+    do(watch, "pause", "n3")
     assert world.host("n3").paused
-    do(theatre, "pause", "n3")
+    do(watch, "pause", "n3")
     assert not world.host("n3").paused
-    do(theatre, "isolate", "n4")
+    do(watch, "isolate", "n4")
     assert world.network.is_cut(world.host("n4").name, world.host("n1").name)
-    do(theatre, "undo")
+    do(watch, "undo")
     assert not world.network.is_cut(world.host("n4").name, world.host("n1").name)
-    assert "n6" in do(theatre, "add").message
-    play(theatre, world.now + 5 * SECOND)
+    assert "n6" in do(watch, "add").message
+    play(watch, world.now + 5 * SECOND)
     assert world.host("n6").running
-    do(theatre, "undo")
-    play(theatre, world.now + 20 * SECOND)
+    do(watch, "undo")
+    play(watch, world.now + 20 * SECOND)
     assert world.host("n6").node is None
-    assert theatre.handle_command(ManualFault("undo")).rejection == "nothing-to-undo"
-    assert theatre.handle_command(ManualFault("kill", "n99")).refused
+    assert watch.handle_command(ManualFault("undo")).rejection == "nothing-to-undo"
+    assert watch.handle_command(ManualFault("kill", "n99")).refused
 
 
 @pytest.mark.slow
 def test_scheduled_faults_are_reported_as_facts() -> None:
-    theatre = WatchSession(Setup(3, 5, "hell", 60 * SECOND))
-    facts = play(theatre, START + 30 * SECOND)
+    watch = WatchSession(Setup(3, 5, "hell", 60 * SECOND))
+    facts = play(watch, START + 30 * SECOND)
     kinds = {f.payload.kind for f in facts if isinstance(f.payload, FaultInjected)}
     assert len(kinds) >= 3
     assert any(isinstance(f.payload, FaultHealed) for f in facts)
 
 
 def test_step_advances_by_one_event_or_to_the_next_fact() -> None:
-    theatre = WatchSession(Setup(4, 5))
-    play(theatre, START + 6 * SECOND)
-    before = theatre.simulation.world.handled
-    answer = theatre.handle_command(StepOnce("event", LONG_US))
+    watch = WatchSession(Setup(4, 5))
+    play(watch, START + 6 * SECOND)
+    before = watch.simulation.world.handled
+    answer = watch.handle_command(StepOnce("event", LONG_US))
     assert answer.events - before <= 1
-    answer = theatre.handle_command(StepOnce("fact", LONG_US))
+    answer = watch.handle_command(StepOnce("fact", LONG_US))
     assert answer.facts
 
 
 def test_sampling_reports_both_ends_of_a_message_or_neither() -> None:
-    theatre = WatchSession(Setup(4, 5))
-    facts = play(theatre, START + 8 * SECOND, thin=7)
+    watch = WatchSession(Setup(4, 5))
+    facts = play(watch, START + 8 * SECOND, thin=7)
     sent = {
         (f.node, f.epoch, f.payload.number) for f in facts if isinstance(f.payload, MessageSent)
     }
@@ -199,8 +201,8 @@ def test_sampling_reports_both_ends_of_a_message_or_neither() -> None:
 
 @pytest.mark.slow
 def test_every_acknowledged_answer_is_readable_without_faults() -> None:
-    theatre = WatchSession(Setup(6, 5))
-    facts = play(theatre, START + 40 * SECOND)
+    watch = WatchSession(Setup(6, 5))
+    facts = play(watch, START + 40 * SECOND)
     last = [f.payload for f in facts if isinstance(f.payload, WorkloadCounted)][-1]
     assert last.acknowledged > 800
     assert last.failed == last.maybe == 0
@@ -210,70 +212,70 @@ def test_every_acknowledged_answer_is_readable_without_faults() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("seed", [1, 2])
 def test_no_acknowledged_answer_is_lost_after_kills(seed: int) -> None:
-    theatre = WatchSession(Setup(seed, 5, "kills", 20 * SECOND))
-    facts = play(theatre, START + 80 * SECOND)
+    watch = WatchSession(Setup(seed, 5, "kills", 20 * SECOND))
+    facts = play(watch, START + 80 * SECOND)
     last = [f.payload for f in facts if isinstance(f.payload, WorkloadCounted)][-1]
     assert last.unreadable == 0, f"seed {seed}: {last}"
     assert last.audited
 
 
 def test_links_can_be_cut_and_healed_manually() -> None:
-    theatre = WatchSession(Setup(4, 5))
-    play(theatre, START + 6 * SECOND)
-    assert theatre.handle_command(ManualFault("cut", "n1,n2")).rejection == ""
-    assert theatre.handle_command(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
+    watch = WatchSession(Setup(4, 5))
+    play(watch, START + 6 * SECOND)
+    assert watch.handle_command(ManualFault("cut", "n1,n2")).rejection == ""
+    assert watch.handle_command(ManualFault("partition", "n1,n9")).rejection == "unknown-node"
     assert (
-        theatre.handle_command(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
+        watch.handle_command(ManualFault("partition", "n1,n2,n3,n4,n5")).rejection
         == "one-sided-partition"
     )
-    assert theatre.handle_command(ManualFault("partition", "n1,n2")).message
-    network = theatre.simulation.world.network
+    assert watch.handle_command(ManualFault("partition", "n1,n2")).message
+    network = watch.simulation.world.network
     assert network.is_cut(NodeId("n1"), NodeId("n3"))
     assert not network.is_cut(NodeId("n3"), NodeId("n4"))
-    assert theatre.handle_command(ManualFault("heal")).rejection == ""
+    assert watch.handle_command(ManualFault("heal")).rejection == ""
     assert not network.is_cut(NodeId("n1"), NodeId("n2"))
-    assert theatre.handle_command(ManualFault("heal")).rejection == "nothing-to-undo"
+    assert watch.handle_command(ManualFault("heal")).rejection == "nothing-to-undo"
 
 
 def test_interactive_simulation_supports_other_architectures() -> None:
-    theatre = WatchSession(Setup(4, 3, architecture="majority"))
-    facts = play(theatre, START + 8 * SECOND)
+    watch = WatchSession(Setup(4, 3, architecture="majority"))
+    facts = play(watch, START + 8 * SECOND)
     assert any(isinstance(fact.payload, TermBegan) for fact in facts)
-    assert theatre.simulation.players.acknowledged > 20
-    assert theatre.handle_command(ManualFault("leave", "n3")).rejection == ""
+    assert watch.simulation.players.acknowledged > 20
+    assert watch.handle_command(ManualFault("leave", "n3")).rejection == ""
 
 
 def test_zero_rate_generates_no_load() -> None:
-    theatre = WatchSession(Setup(4, 3, answers_per_s=0))
-    play(theatre, START + 8 * SECOND)
-    assert not theatre.simulation.players.acknowledged
+    watch = WatchSession(Setup(4, 3, answers_per_s=0))
+    play(watch, START + 8 * SECOND)
+    assert not watch.simulation.players.acknowledged
     for _ in range(20):
-        theatre.simulation.players.start_operation()
-    play(theatre, START + 9 * SECOND)
-    assert theatre.simulation.players.acknowledged
+        watch.simulation.players.start_operation()
+    play(watch, START + 9 * SECOND)
+    assert watch.simulation.players.acknowledged
 
 
 def test_packet_loss_applies_to_new_nodes_too_until_it_is_undone() -> None:
-    theatre = WatchSession(Setup(5, 3, answers_per_s=0))
-    play(theatre, START + 3 * SECOND)
-    network = theatre.simulation.world.network
+    watch = WatchSession(Setup(5, 3, answers_per_s=0))
+    play(watch, START + 3 * SECOND)
+    network = watch.simulation.world.network
 
     def lost(a: str, b: str) -> float:
         sent = [network.datagram_arrival_times(NodeId(a), NodeId(b), 0) for _ in range(4_000)]
         return sent.count(()) / len(sent)
 
     assert lost("n1", "n2") == 0
-    do(theatre, "lose", "20")
-    do(theatre, "add")
+    do(watch, "lose", "20")
+    do(watch, "add")
     for a, b in (("n1", "n2"), ("n2", "n1"), ("n3", "n4"), ("n4", "n3")):
         assert lost(a, b) == pytest.approx(0.2, abs=0.03)
-    do(theatre, "lose", "50")
+    do(watch, "lose", "50")
     assert lost("n1", "n2") == pytest.approx(0.5, abs=0.04)
-    do(theatre, "undo")
+    do(watch, "undo")
     assert lost("n1", "n4") == 0
-    assert theatre.handle_command(ManualFault("lose", "0")).rejection == "nothing-to-undo"
-    assert theatre.handle_command(ManualFault("lose", "91")).rejection == "out-of-range"
-    assert theatre.handle_command(ManualFault("lose", "half")).rejection == "not-a-number"
+    assert watch.handle_command(ManualFault("lose", "0")).rejection == "nothing-to-undo"
+    assert watch.handle_command(ManualFault("lose", "91")).rejection == "out-of-range"
+    assert watch.handle_command(ManualFault("lose", "half")).rejection == "not-a-number"
 
 
 def test_a_long_run_keeps_no_growing_history(monkeypatch: pytest.MonkeyPatch) -> None:

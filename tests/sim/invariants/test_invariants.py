@@ -67,10 +67,10 @@ def judged(
     )
 
 
-def finds(judge: str, act: Callable[[], object]) -> InvariantBrokenError:
+def finds(invariant: str, act: Callable[[], object]) -> InvariantBrokenError:
     with pytest.raises(InvariantBrokenError) as caught:
         act()
-    assert caught.value.check == judge
+    assert caught.value.check == invariant
     return caught.value
 
 
@@ -147,9 +147,9 @@ def pulse(incarnation: int) -> PulseReported:
 
 
 def judge_of_words(own: int | None = None) -> FactConsistencyInvariant:
-    judge = FactConsistencyInvariant(judged())
-    judge.own_incarnation = lambda name, epoch: own
-    return judge
+    invariant = FactConsistencyInvariant(judged())
+    invariant.own_incarnation = lambda name, epoch: own
+    return invariant
 
 
 def test_reused_boot_epoch_is_detected() -> None:
@@ -268,8 +268,8 @@ def acknowledged(history: KeyLog, *, saw: Versions = EMPTY) -> bytes:
 def lose_a_write_at_one_node() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
-    judge = WriteSurvivalInvariant(judged(log=history))
-    return finds("survival", lambda: judge.check_key(KEY, EMPTY, "n3"))
+    invariant = WriteSurvivalInvariant(judged(log=history))
+    return finds("survival", lambda: invariant.check_key(KEY, EMPTY, "n3"))
 
 
 def test_lost_acknowledged_write_is_detected() -> None:
@@ -283,8 +283,8 @@ def test_write_superseded_by_a_concurrent_write_is_detected() -> None:
     acknowledged(history)
     blind = acknowledged(history)
     final = Versions({"n1.1.1": 1, "n2.1.1": 1}, (sibling(blind, "n2.1.1"),))
-    judge = WriteSurvivalInvariant(judged(log=history))
-    finds("survival", lambda: judge.check_key(KEY, final, "n3"))
+    invariant = WriteSurvivalInvariant(judged(log=history))
+    finds("survival", lambda: invariant.check_key(KEY, final, "n3"))
 
 
 def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
@@ -298,9 +298,9 @@ def test_write_superseded_by_a_causally_later_write_is_not_lost() -> None:
 def test_write_whose_replicas_were_all_destroyed_is_excused_and_counted() -> None:
     history = KeyLog()
     acknowledged(history)
-    judge = WriteSurvivalInvariant(judged(log=history, lost=True))
-    judge.check_key(KEY, EMPTY, "n3")
-    assert judge.excused == 1
+    invariant = WriteSurvivalInvariant(judged(log=history, lost=True))
+    invariant.check_key(KEY, EMPTY, "n3")
+    assert invariant.excused == 1
 
 
 def test_resurrected_value_is_detected() -> None:
@@ -308,10 +308,10 @@ def test_resurrected_value_is_detected() -> None:
     value = acknowledged(history)
     delete = history.begin_operation(1, "delete", KEY, 0, read=held(sibling(value)))
     history.end(delete, "ok", 1)
-    judge = WriteSurvivalInvariant(judged(log=history))
+    invariant = WriteSurvivalInvariant(judged(log=history))
     gone = Versions({"n1.1.1": 1, "n2.1.1": 1}, (sibling(None, "n2.1.1"),))
-    judge.check_key(KEY, gone, "n3")
-    finds("resurrection", lambda: judge.check_key(KEY, held(sibling(value)), "n3"))
+    invariant.check_key(KEY, gone, "n3")
+    finds("resurrection", lambda: invariant.check_key(KEY, held(sibling(value)), "n3"))
 
 
 # --- history check --------------------------------------------------------------------------------
@@ -321,8 +321,8 @@ def test_resurrected_value_is_detected() -> None:
 def lose_a_write_from_the_history() -> InvariantBrokenError:
     history = KeyLog()
     acknowledged(history)
-    judge = HistoryInvariant(judged(log=history))
-    error = finds("judged", lambda: judge.check_all({KEY: EMPTY}))
+    invariant = HistoryInvariant(judged(log=history))
+    error = finds("judged", lambda: invariant.check_all({KEY: EMPTY}))
     excusing = HistoryInvariant(judged(log=history, lost=True))
     excusing.check_all({KEY: EMPTY})
     assert excusing.excused == 1
@@ -338,12 +338,12 @@ def test_history_check_detects_a_lost_write_unless_its_disks_were_destroyed() ->
 def show_an_unwritten_value() -> InvariantBrokenError:
     history = KeyLog()
     value = acknowledged(history)
-    judge = HistoryInvariant(judged(log=history))
-    judge.check_all({KEY: held(sibling(value))})
-    assert judge.measures is not None
-    assert (judge.measures.acknowledged, judge.measures.lost_count) == (1, 0)
+    invariant = HistoryInvariant(judged(log=history))
+    invariant.check_all({KEY: held(sibling(value))})
+    assert invariant.measures is not None
+    assert (invariant.measures.acknowledged, invariant.measures.lost_count) == (1, 0)
     strange = held(sibling(value), sibling(b"junk", "n2.1.1"))
-    return finds("judged", lambda: judge.check_all({KEY: strange}))
+    return finds("judged", lambda: invariant.check_all({KEY: strange}))
 
 
 def test_history_check_detects_an_unexplained_value() -> None:
@@ -374,22 +374,22 @@ def test_record_dropped_before_an_owner_has_it_is_detected() -> None:
     drop = Persist(1_000, (DropRecord(partition, RAW),))
     host = made.hosts[N1]
     host.disk.persist(put_it)
-    judge = SafeDeletionInvariant(judged(made))
-    finds("deletion", lambda: judge.on_persist(host, drop))
+    invariant = SafeDeletionInvariant(judged(made))
+    finds("deletion", lambda: invariant.on_persist(host, drop))
     made.hosts[owners[0]].disk.durable.apply(put_it.writes)
-    judge.on_persist(host, drop)
+    invariant.on_persist(host, drop)
 
 
 def test_missing_or_unclosed_incident_is_detected() -> None:
     made = world(3)
-    judge = IncidentInvariant(judged(made))
-    made.watchers.append(judge.on_fact)
-    finds("detection", lambda: judge.check_detection("n3", made.now, SECOND))
+    invariant = IncidentInvariant(judged(made))
+    made.watchers.append(invariant.on_fact)
+    finds("detection", lambda: invariant.check_detection("n3", made.now, SECOND))
     killed_at = made.now
     made.emit(FaultInjected("kill", N3))
     # The kill is only reported, so the node keeps running and is never detected as dead.
     made.run(made.now + 2 * SECOND)
-    finds("detection", lambda: judge.check_detection("n3", killed_at, SECOND))
+    finds("detection", lambda: invariant.check_detection("n3", killed_at, SECOND))
 
 
 @cache
@@ -398,15 +398,15 @@ def serve_a_missing_key() -> InvariantBrokenError:
     history = KeyLog()
     op = history.begin_operation(1, "write", KEY, made.now - 5 * SECOND)
     history.end(op, "ok", made.now - 4 * SECOND)
-    judge = OwnerHasDataInvariant(judged(made, history))
+    invariant = OwnerHasDataInvariant(judged(made, history))
     node = made.hosts[N1].node
     assert node is not None
     changed = fact(RingChanged(node.placement.ring_table(), 0, 0))
-    error = finds("readable", lambda: judge.on_fact(changed))
+    error = finds("readable", lambda: invariant.on_fact(changed))
     partition = partition_of(RAW, DEMO.ring.partitions)
     record = Record(held(sibling(op.value.encode())))
     made.hosts[N1].disk.persist(Persist(999, (PutRecord(partition, RAW, record),)))
-    judge.on_fact(changed)
+    invariant.on_fact(changed)
     return error
 
 

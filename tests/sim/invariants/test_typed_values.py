@@ -34,11 +34,13 @@ def made(*updates: Update) -> Versions:
 
 
 class Story:
-    """Hand-written updates and the invariant that checks them."""
+    """A test fixture that records counter and set updates, and checks them with
+    `CrdtValueInvariant`.
+    """
 
     def __init__(self, *, lost: bool = False) -> None:
         self.history = KeyLog()
-        self.judge = CrdtValueInvariant(judged(log=self.history, lost=lost))
+        self.invariant = CrdtValueInvariant(judged(log=self.history, lost=lost))
 
     def did(
         self, kind: OperationKind, *, amount: int = 1, value: str = "", after: Context | None = None
@@ -53,10 +55,10 @@ class Story:
         return op
 
     def counts(self, total: int) -> None:
-        self.judge.check_key(COUNTER, made(CounterAdd(total)) if total else EMPTY, "n3")
+        self.invariant.check_key(COUNTER, made(CounterAdd(total)) if total else EMPTY, "n3")
 
     def holds(self, *elements: str) -> None:
-        self.judge.check_key(SET, made(SetAdd(elements)) if elements else EMPTY, "n3")
+        self.invariant.check_key(SET, made(SetAdd(elements)) if elements else EMPTY, "n3")
 
 
 def finds(act: Callable[[], object], code: ViolationCode, *data: str, **numbers: int) -> str:
@@ -104,12 +106,12 @@ def test_read_above_the_possible_total_is_detected_immediately() -> None:
     story.did("count", amount=5, after={"a": 1})
     read = story.history.begin_operation(1, "read", COUNTER, 1)
 
-    def told(total: int) -> None:
-        story.judge.was_told(read, ReadResponse(made(CounterAdd(total)), PROOF, 2))
+    def check_read(total: int) -> None:
+        story.invariant.was_told(read, ReadResponse(made(CounterAdd(total)), PROOF, 2))
 
-    told(5)
-    told(1)  # A read during the workload may return an outdated value.
-    finds(lambda: told(6), "counter-out-of-range", low=0, high=5)
+    check_read(5)
+    check_read(1)  # A read during the workload may return an outdated value.
+    finds(lambda: check_read(6), "counter-out-of-range", low=0, high=5)
 
 
 def test_updates_whose_replicas_were_all_destroyed_are_excused_and_counted() -> None:
@@ -118,7 +120,7 @@ def test_updates_whose_replicas_were_all_destroyed_are_excused_and_counted() -> 
     story.did("add", after={"a": 1})
     story.counts(0)
     story.holds()
-    assert story.judge.excused == 2
+    assert story.invariant.excused == 2
     finds(lambda: story.counts(6), "counter-out-of-range", low=0, high=5)
 
 
@@ -172,7 +174,7 @@ def test_rejected_element_is_detected_even_in_earlier_reads() -> None:
     story = Story()
     op = story.did("add")
     read = story.history.begin_operation(1, "read", SET, 1)
-    story.judge.was_told(read, ReadResponse(made(SetAdd(op.elements)), PROOF, 2))
+    story.invariant.was_told(read, ReadResponse(made(SetAdd(op.elements)), PROOF, 2))
     story.holds()
     op.outcome = "failed"
     finds(story.holds, "rejected-write-visible", str(read.number))
@@ -183,7 +185,9 @@ def test_counter_with_the_wrong_type_is_detected() -> None:
     story = Story()
     story.did("count", amount=1, after={"a": 1})
     finds(
-        lambda: story.judge.check_key(COUNTER, made(SetAdd(("w1",))), "n3"), "wrong-type", COUNTER
+        lambda: story.invariant.check_key(COUNTER, made(SetAdd(("w1",))), "n3"),
+        "wrong-type",
+        COUNTER,
     )
 
 
@@ -197,8 +201,8 @@ def test_set_implementation_satisfies_the_invariant() -> None:
         op.outcome, op.acked_by = "ok", PROOF
         context = made(*changes[:end]).context
         op.acked_context = context
-    story.judge.check_key(SET, made(*changes), "n3")
-    finds(lambda: story.judge.check_key(SET, made(*changes[:2]), "n3"), "element-resurrected")
+    story.invariant.check_key(SET, made(*changes), "n3")
+    finds(lambda: story.invariant.check_key(SET, made(*changes[:2]), "n3"), "element-resurrected")
 
 
 @pytest.mark.wording
@@ -209,7 +213,9 @@ def test_wording_of_violations() -> None:
     (element,) = added.elements
     messages = [
         finds(lambda: story.counts(7), "counter-out-of-range", low=5, high=5),
-        finds(lambda: story.judge.check_key(COUNTER, made(SetAdd(("w1",))), "n3"), "wrong-type"),
+        finds(
+            lambda: story.invariant.check_key(COUNTER, made(SetAdd(("w1",))), "n3"), "wrong-type"
+        ),
         finds(story.holds, "element-lost"),
         finds(lambda: story.holds("w9"), "unexplained-element"),
     ]

@@ -1,4 +1,4 @@
-"""Drives an interactive simulation with typed commands."""
+"""Helpers that control an interactive simulation with text commands, such as "kill n3"."""
 
 from __future__ import annotations
 

@@ -284,9 +284,9 @@ class Witness:
             assert (event.packet.sender, name) == (match[2], match[3]), sentence
             assert KINDS[type(event.packet.body)] in WIRE_NAMES[match[1]], sentence
             statements += 1
-        told = {name for name, event in self.inputs if isinstance(event, LinkClosed)}
+        notified = {name for name, event in self.inputs if isinstance(event, LinkClosed)}
         for names in re.findall(rf"which {NODES} noticed", sentence):
-            assert set(re.findall(r"n\d", names)) <= told, sentence
+            assert set(re.findall(r"n\d", names)) <= notified, sentence
             statements += 1
         results = simulation.requests.take_results()
         written = [r for r in results if isinstance(r.response, WriteResponse) and r.response.outcome == "ok"]  # fmt: skip

@@ -34,9 +34,9 @@ def test_faults_occur_on_schedule_and_recordings_are_reproducible(
         fault = next(mark for mark in recording.marks if mark.kind == "fault")
         assert (fault.t - recording.begin_us) / 1e6 == pytest.approx(5.5, abs=0.1)
     # The output ends with a command that exports a web page.
-    told = capsys.readouterr().out.splitlines()[-1]
-    assert shlex.quote(str(two)) in told
-    assert f"--export {shlex.quote(str(two.with_suffix('.html')))}" in told
+    last_line = capsys.readouterr().out.splitlines()[-1]
+    assert shlex.quote(str(two)) in last_line
+    assert f"--export {shlex.quote(str(two.with_suffix('.html')))}" in last_line
 
 
 INVALID_ARGUMENTS = [

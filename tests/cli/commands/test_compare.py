@@ -55,7 +55,7 @@ def test_table_has_an_availability_strip_and_a_verdict_per_architecture() -> Non
     assert lines[0].startswith("kill-master: ")
     assert any("n1 is killed" in line for line in lines)
     rows = [line.split() for line in lines if line.startswith(("  single", "  masterless"))]
-    # The architectures are listed from oldest to newest.
+    # The table lists the architectures in historical order, so `single` precedes `masterless`.
     assert [row[0] for row in rows] == ["single", "masterless"] * 2
     assert "×××" in rows[0][1]
     assert "×" not in rows[1][1]

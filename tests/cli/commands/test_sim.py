@@ -32,7 +32,7 @@ from tui.cli.commands.sim import SCHEDULES
 from tui.cli.commands.sim_check import write_elle_histories
 from tui.cli.errors import CommandError
 
-ROOT = Path(__file__).parents[2]
+ROOT = Path(__file__).parents[3]
 SHORT = TrialOrder(1, "kills", 3 * SECOND, nodes=3)
 
 
