@@ -60,7 +60,7 @@ class _Connection(asyncio.Protocol):
         """
         self._cluster = cluster
         self._keyring = ring
-        self._seal: StreamCipher | None = None
+        self._cipher: StreamCipher | None = None
         self._compound = False
         """Whether the node has announced that it accepts `Compound` messages."""
         self.open: dict[int, asyncio.Future[Answer | None]] = {}
@@ -98,7 +98,7 @@ class _Connection(asyncio.Protocol):
     def _flush(self) -> None:
         if self._transport is not None and not self.closed:
             calls = encode_calls(self._cluster, self._outbox, compound=self._compound)
-            self._transport.write(calls if self._seal is None else self._seal.encrypt(calls))
+            self._transport.write(calls if self._cipher is None else self._cipher.encrypt(calls))
             self._deadlines.append((self._loop.time() + self._timeout_s, self._last_number))
             if self._timer is None:
                 self._timer = self._loop.call_later(self._timeout_s, self._expire_calls)
@@ -125,16 +125,16 @@ class _Connection(asyncio.Protocol):
         if self._keyring is None:
             self.greeted.set_result(None)
         else:
-            self._seal = self._keyring.link(self._transport.write, dialled=True)
-            self._seal.begin()
-            if self._seal.can_send:
+            self._cipher = self._keyring.link(self._transport.write, dialled=True)
+            self._cipher.begin()
+            if self._cipher.can_send:
                 self.greeted.set_result(None)
 
     def data_received(self, data: bytes) -> None:
         try:
-            if self._seal is not None:
-                data = self._seal.open(data)
-                if self._seal.can_send and not self.greeted.done():
+            if self._cipher is not None:
+                data = self._cipher.open(data)
+                if self._cipher.can_send and not self.greeted.done():
                     self.greeted.set_result(None)
             for frame in self._deframer.feed(data):
                 body = decode(frame).body
@@ -260,16 +260,13 @@ class PeerClient:
             if self._connection is not None and not self._connection.closed:
                 return self._connection
             if self._keyring is not None:
-                with suppress(
-                    ValueError
-                ):  # The file is being rewritten, so keep the previous secrets.
+                with suppress(ValueError):  # Keep the previous secrets while the file is rewritten.
                     self._keyring.refresh()
             host, _, port = self.address.rpartition(":")
-            loop = asyncio.get_running_loop()
             connection: _Connection | None = None
             try:
                 async with asyncio.timeout(CONNECT_S):
-                    _, connection = await loop.create_connection(
+                    _, connection = await asyncio.get_running_loop().create_connection(
                         lambda: _Connection(self._cluster, self._keyring, self._timeout_s),
                         host.strip("[]"),
                         int(port),
@@ -326,8 +323,7 @@ class RingClient:
         return _expect_write(await self.call(UpdateRequest(key, update, w)))
 
     async def get(self, key: bytes, *, r: int = 0) -> ReadResponse | Refusal:
-        response = await self.call(GetRequest(key, r))
-        return _expect_read(response)
+        return _expect_read(await self.call(GetRequest(key, r)))
 
     async def close(self) -> None:
         for client in self._clients.values():

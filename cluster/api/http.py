@@ -44,9 +44,9 @@ returns.
 """
 
 
-_Word = TypeVar("_Word", bound=str)
-_Answer = TypeVar("_Answer")
-_Part = TypeVar("_Part")
+_Choice = TypeVar("_Choice", bound=str)
+_Response = TypeVar("_Response")
+_Instance = TypeVar("_Instance")
 
 
 class HttpRequest(Struct, frozen=True):
@@ -67,8 +67,6 @@ class HttpRequest(Struct, frozen=True):
                 self.query, keep_blank_values=True, strict_parsing=True, max_num_fields=16
             )
         except ValueError:
-            if not self.query:
-                return {}
             raise HttpError(
                 400,
                 "bad query",
@@ -134,7 +132,7 @@ class Upgrade(Exception):  # noqa: N818 - used for control flow, not as an error
 
 def percent_decode(text: str, part_name: str) -> bytes:
     """Percent-decode a part of a URL path. If the encoding is invalid, raise HttpError with the
-    code "bad {what}".
+    code "bad {part_name}".
     """
     if _BAD_ESCAPE.search(text):
         code = f"bad {part_name}"  # verbatim
@@ -157,8 +155,8 @@ def parse_flag(parameters: dict[str, str], name: str, description: str) -> bool:
 
 
 def parse_choice(
-    parameters: dict[str, str], name: str, choices: tuple[_Word, ...], default: _Word
-) -> _Word:
+    parameters: dict[str, str], name: str, choices: tuple[_Choice, ...], default: _Choice
+) -> _Choice:
     """Parse a query parameter whose value must be one of `choices`."""
     text = parameters.get(name, default)
     for option in choices:
@@ -244,7 +242,7 @@ class ServedNode(Protocol):
         ...
 
 
-async def submit_to_node(node: ServedNode, request: Request, answer: type[_Answer]) -> _Answer:
+async def submit_to_node(node: ServedNode, request: Request, answer: type[_Response]) -> _Response:
     """Submit a request to the node and return its response, which must be of the type `answer`.
     Raise HttpError if the node rejects the request.
     """
@@ -262,7 +260,7 @@ class ApiContext:
         self.node = node
         self._parts: dict[object, Any] = {}
 
-    def get_shared_instance(self, factory: Callable[[ServedNode], _Part]) -> _Part:
+    def get_shared_instance(self, factory: Callable[[ServedNode], _Instance]) -> _Instance:
         """Return an object that all request handlers of this API share. There is one such object
         for each class `factory`, and it is created as `factory(node)` on first use.
         """
@@ -337,10 +335,6 @@ async def serve_without_etag(
     return not_modified_response(response) if only_if_absent else response
 
 
-def _raw_path_parameter(_node: ServedNode, escaped: str) -> str:
-    return escaped
-
-
 class Route(Struct, frozen=True):
     """An HTTP path and the handlers for its methods."""
 
@@ -353,7 +347,7 @@ class Route(Struct, frozen=True):
     """Message for a request with an unsupported method. If empty, the message is the first method
     and the path.
     """
-    argument: Callable[[ServedNode, str], Any] = _raw_path_parameter
+    argument: Callable[[ServedNode, str], Any] = lambda _node, escaped: escaped
     """Function that parses the percent-encoded path parameter. It raises HttpError if the value is
     invalid.
     """

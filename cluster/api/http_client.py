@@ -21,7 +21,6 @@ from cluster.text_files import SecretError, SecretFile
 if TYPE_CHECKING:
     from collections.abc import AsyncGenerator
     from ssl import SSLContext
-    from types import TracebackType
 
     from cluster.facts import Fact, SnapshotTaken
     from cluster.values.members import Address
@@ -199,12 +198,7 @@ class HttpApiClient(NodeRequests):
     async def __aenter__(self) -> HttpApiClient:
         return self
 
-    async def __aexit__(
-        self,
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        trace: TracebackType | None,
-    ) -> None:
+    async def __aexit__(self, *_exception: object) -> None:
         await self.close()
 
     async def close(self) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from collections.abc import Awaitable
+from functools import partial
 from typing import Annotated, Any, Final, Literal, TypeVar
 
 import msgspec
@@ -40,7 +40,7 @@ from cluster.values.members import Address, NodeId
 RESOLVE_S: Final = 2.0
 MESSAGE_PACK: Final = "application/msgpack"
 
-_Order = TypeVar("_Order")
+_Body = TypeVar("_Body")
 
 
 _Peer = Annotated[str, Meta(min_length=1, max_length=64)]
@@ -103,7 +103,7 @@ async def get_recent_facts(api: ApiContext, _rest: str, request: HttpRequest) ->
 async def post_command(api: ApiContext, _rest: str, request: HttpRequest) -> HttpResponse:
     """Run the administrative command in the request body.
 
-    The body is one of these objects, or an object whose `post_command` is `leave`, `drain` or `undrain`:
+    The body is one of these objects, or an object whose `command` is `leave`, `drain` or `undrain`:
 
     - `{"command": "join", "address": "HOST:PORT"}`
     - `{"command": "forget", "nodes": ["n4"]}`
@@ -157,7 +157,7 @@ async def post_fault(api: ApiContext, _rest: str, request: HttpRequest) -> HttpR
     return json_response({"in_force": in_force})
 
 
-def _decode_body(decoder: msgspec.json.Decoder[_Order], body: bytes) -> _Order:
+def _decode_body(decoder: msgspec.json.Decoder[_Body], body: bytes) -> _Body:
     try:
         return decoder.decode(body)
     except UNDECODABLE as error:
@@ -211,11 +211,7 @@ class FactWebSockets:
                 "too many observers",
                 f"the node already has the maximum of {OBSERVERS_MAX} observers",
             )
-
-        def start_stream(send: Send) -> Awaitable[None]:
-            return self._stream_to_observer(send, since)
-
-        return Upgrade(start_stream)
+        return Upgrade(partial(self._stream_to_observer, since=since))
 
     async def _stream_to_observer(self, send: Send, since: tuple[int, int] | None) -> None:
         if self._count >= OBSERVERS_MAX:

@@ -189,9 +189,9 @@ async def read_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRes
     """
     if "here" in request.query:
         return await serve_without_etag(_handle_local_read, api, key, request)
-    quorum = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
+    r, pr = _parse_quorums(request.parameters("r", "pr"), "r", "pr")
     conditions = request.conditions()
-    get = GetRequest(key, quorum["r"], quorum["pr"], trace=_parse_trace_header(request))
+    get = GetRequest(key, r, pr, trace=_parse_trace_header(request))
     result = await submit_to_node(api.node, get, ReadResponse)
     response = _value_response(result)
     if conditions is None or response.status != 200:
@@ -215,7 +215,7 @@ async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRe
     """Store the request body under a key. `?w=` is the number of replicas that must persist it, and
     `?pw=` is how many of them must be owners.
     """
-    quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
+    w, pw = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     reject_partial_content(request)
     media = request.headers.get("content-type", RAW) + _content_coding_parameter(request)
     if len(media) > _MEDIA_TYPE_CHARS_MAX or not _MEDIA_TYPE.match(media):
@@ -225,9 +225,7 @@ async def write_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpRe
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     trace = _parse_trace_header(request)
     write_id = parse_write_id(request, request.body, media, context)
-    put = PutRequest(
-        key, request.body, media, context, quorum["w"], quorum["pw"], trace=trace, write_id=write_id
-    )
+    put = PutRequest(key, request.body, media, context, w, pw, trace=trace, write_id=write_id)
     return _write_response(await _submit_write(api.node, put, condition))
 
 
@@ -252,11 +250,11 @@ async def delete_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
     """Delete a key. Only the versions that the client has seen are deleted, as given by the causal
     context in the request. Without a context, nothing is deleted.
     """
-    quorum = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
+    w, pw = _parse_quorums(request.parameters("w", "pw"), "w", "pw")
     condition = _parse_write_precondition(api.node, request)
     context = parse_context_header(request.headers.get(CONTEXT.lower(), ""))
     write_id = parse_write_id(request, context)
-    tombstone = DeleteRequest(key, context, quorum["w"], quorum["pw"], write_id=write_id)
+    tombstone = DeleteRequest(key, context, w, pw, write_id=write_id)
     return _write_response(await _submit_write(api.node, tombstone, condition), deleted=True)
 
 
@@ -267,10 +265,10 @@ async def update_key(api: ApiContext, key: bytes, request: HttpRequest) -> HttpR
     parameters = request.parameters("type", "w", "pw")
     reject_partial_or_compressed(request)
     change = parse_update(parameters.pop("type", ""), request.body)
-    quorum = _parse_quorums(parameters, "w", "pw")
+    w, pw = _parse_quorums(parameters, "w", "pw")
     condition = _parse_write_precondition(api.node, request)
     write_id = parse_write_id(request, change)
-    typed_change = UpdateRequest(key, change, quorum["w"], quorum["pw"], write_id=write_id)
+    typed_change = UpdateRequest(key, change, w, pw, write_id=write_id)
     return _write_response(await _submit_write(api.node, typed_change, condition))
 
 
@@ -322,9 +320,8 @@ async def _submit_write(
     if not isinstance(request, UpdateRequest):
         # Masters of earlier releases understand these two forms.
         if condition == Precondition(absent=True):
-            return await submit_to_node(
-                node, replace(request, context={}, unchanged=True), WriteResponse
-            )
+            unchanged = replace(request, context={}, unchanged=True)
+            return await submit_to_node(node, unchanged, WriteResponse)
         if condition.one_of and condition == Precondition(one_of=condition.one_of[:1]):
             unchanged = replace(request, context=condition.one_of[0], unchanged=True)
             return await submit_to_node(node, unchanged, WriteResponse)
@@ -380,7 +377,7 @@ def encode_context_header(context: Context) -> str:
     return b64encode(_encode_sorted(context)).decode()
 
 
-def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
+def _parse_quorums(parameters: dict[str, str], *names: str) -> tuple[int, ...]:
     quorums = dict.fromkeys(names, 0)
     for name, text in parameters.items():
         is_integer = text.isascii() and text.isdigit() and len(text) <= 4
@@ -389,7 +386,7 @@ def _parse_quorums(parameters: dict[str, str], *names: str) -> dict[str, int]:
                 400, "bad number", f"{name} must be a number of replicas from 1 to {QUORUM_MAX}"
             )
         quorums[name] = int(text)
-    return quorums
+    return tuple(quorums.values())
 
 
 # --- responses -----------------------------------------------------------------------------------
@@ -405,12 +402,9 @@ def _value_response(response: ReadResponse) -> HttpResponse:
         headers[CONTEXT] = encode_context_header(response.versions.context)
         headers["ETag"] = f'"{headers[CONTEXT]}"'
     if not siblings:
-        deleted = response.versions.siblings
-        detail = (
-            "the key was deleted"
-            if deleted
-            else "the key was never written, or was deleted long ago"
-        )
+        detail = "the key was never written, or was deleted long ago"
+        if response.versions.siblings:
+            detail = "the key was deleted"
         if response.out_of_reach:
             unreachable = " ".join(response.out_of_reach)
             detail = (
@@ -484,11 +478,9 @@ def _surviving_versions_note(siblings: int, *, deleted: bool) -> str:
     scope = f"only the versions in its {CONTEXT} header, which a read returns"
     if deleted:
         return f"the key still has a value, because a delete removes {scope}" if siblings else ""
-    return (
-        f"the previous value was kept as a sibling, because a write replaces {scope}"
-        if siblings > 1
-        else ""
-    )
+    if siblings > 1:
+        return f"the previous value was kept as a sibling, because a write replaces {scope}"
+    return ""
 
 
 def _encode_quorum_header(

@@ -7,7 +7,8 @@ request. The manual lists all metrics, and a test checks that list against this 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Final, get_args
+from functools import partial
+from typing import TYPE_CHECKING, Final, Literal, get_args
 
 from cluster.analysis.totals import CountedEvent, NodeTotals
 from cluster.api.http import (
@@ -208,12 +209,10 @@ class NodeMetrics:
         )
 
     def _member_metrics(self) -> Iterator[Metric]:
-        claims = [member.claim for member in self._state.members if not member.claim.forgotten]
-        states = dict.fromkeys((state.word for state in MemberState), 0)
-        for claim in claims:
-            states[claim.state.word] += 1
+        known = [member.claim.state for member in self._state.members if not member.claim.forgotten]
+        states = {state.word: known.count(state) for state in MemberState}
         help_text = "Number of members in each state, according to this node."
-        yield _gauges("members", help_text, "state", states)
+        yield _gauge("members", help_text, states, "state")
         yield _gauge(
             "ring_members", "Number of members that own partitions.", len(self._state.ring.members)
         )
@@ -236,18 +235,17 @@ class NodeMetrics:
         yield _gauge("partitions_filling", help_text, len(state.receiving))
         yield _gauge("keys", "Number of keys that this node stores in its partitions.", state.keys)
         hints = {str(hint.target): hint.count for hint in state.hints}
-        yield _gauges(
+        yield _gauge(
             "hints",
             "Number of hints that this node stores for each unreachable member.",
-            "member",
             hints,
+            "member",
         )
 
     def _room_and_topic_metrics(self) -> Iterator[Metric]:
-        rooms = dict.fromkeys(get_args(RoomState), 0)
-        for room in self._state.rooms:
-            rooms[room.state] += 1
-        yield _gauges("rooms", "Number of rooms on this node in each state.", "state", rooms)
+        states = [room.state for room in self._state.rooms]
+        rooms = {state: states.count(state) for state in get_args(RoomState)}
+        yield _gauge("rooms", "Number of rooms on this node in each state.", rooms, "state")
         pulse = self._totals.pulse
         subscribers = pulse.topics.subscribers if pulse else 0
         yield _gauge("topic_subscribers", "Number of topic subscribers on this node.", subscribers)
@@ -259,7 +257,7 @@ class NodeMetrics:
         help_text = (
             "Client operations that this node coordinated. The kind put includes all writes."
         )
-        yield _counters("operations", help_text, "kind", totals.operations)
+        yield _counter("operations", help_text, totals.operations, "kind")
         help_text = "Client operations that didn't reach their quorum."
         yield _counter("operations_failed", help_text, totals.failed)
         name = f"{PREFIX}operation_duration_seconds"
@@ -269,12 +267,12 @@ class NodeMetrics:
         for kind, times in totals.durations.items():
             durations.add_metric((kind,), _cumulative_buckets(times), _total_seconds(times))
         yield durations
-        yield _counters("messages_sent", "Messages sent to other nodes.", "kind", totals.sent)
-        yield _counters(
-            "messages_received", "Messages received from other nodes.", "kind", totals.received
+        yield _counter("messages_sent", "Messages sent to other nodes.", totals.sent, "kind")
+        yield _counter(
+            "messages_received", "Messages received from other nodes.", totals.received, "kind"
         )
-        yield _counters(
-            "messages_dropped", "Incoming packets that were dropped.", "reason", totals.dropped
+        yield _counter(
+            "messages_dropped", "Incoming packets that were dropped.", totals.dropped, "reason"
         )
         yield _counter("sent_bytes", "Bytes sent to other nodes.", totals.bytes_out)
         yield _counter("received_bytes", "Bytes received from other nodes.", totals.bytes_in)
@@ -282,7 +280,7 @@ class NodeMetrics:
             "disk_written_bytes", "Bytes of keys and values written to disk.", totals.disk_bytes
         )
         help_text = "Member state changes that this node observed, by new state."
-        yield _counters("member_changes", help_text, "state", totals.state_changes)
+        yield _counter("member_changes", help_text, totals.state_changes, "state")
         for event, help_text in EVENTS.items():
             yield _counter(event, help_text, totals.events[event])
         damaged = totals.pulse.corrupt_entries if totals.pulse else 0
@@ -302,36 +300,29 @@ EVENTS: Final[dict[CountedEvent, str]] = {
 }
 
 
-def _gauge(name: str, help_text: str, value: float) -> Metric:
-    from prometheus_client.core import GaugeMetricFamily
+def _build_metric(
+    kind: Literal["gauge", "counter"],
+    name: str,
+    help_text: str,
+    value: float | Mapping[str, int],
+    label: str = "",
+) -> Metric:
+    """Return a metric family. If `value` is a mapping, it has one sample for each value of `label`.
+    `prometheus_client` appends `_total` to the name of a counter.
+    """
+    from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 
-    return GaugeMetricFamily(PREFIX + name, help_text, value=value)
-
-
-def _gauges(name: str, help_text: str, label: str, values: Mapping[str, int]) -> Metric:
-    """Return a gauge family with one sample for each value of `label`."""
-    from prometheus_client.core import GaugeMetricFamily
-
-    family = GaugeMetricFamily(PREFIX + name, help_text, labels=(label,))
-    for label_value, value in sorted(values.items()):
-        family.add_metric((label_value,), value)
+    family_type = GaugeMetricFamily if kind == "gauge" else CounterMetricFamily
+    if not isinstance(value, Mapping):
+        return family_type(PREFIX + name, help_text, value=value)
+    family = family_type(PREFIX + name, help_text, labels=(label,))
+    for label_value, sample in sorted(value.items()):
+        family.add_metric((label_value,), sample)
     return family
 
 
-def _counter(name: str, help_text: str, value: float) -> Metric:
-    """Return a counter. `prometheus_client` appends `_total` to its name."""
-    from prometheus_client.core import CounterMetricFamily
-
-    return CounterMetricFamily(PREFIX + name, help_text, value=value)
-
-
-def _counters(name: str, help_text: str, label: str, values: Mapping[str, int]) -> Metric:
-    from prometheus_client.core import CounterMetricFamily
-
-    family = CounterMetricFamily(PREFIX + name, help_text, labels=(label,))
-    for label_value, value in sorted(values.items()):
-        family.add_metric((label_value,), value)
-    return family
+_gauge = partial(_build_metric, "gauge")
+_counter = partial(_build_metric, "counter")
 
 
 def _cumulative_buckets(times: DurationBuckets) -> list[tuple[str, float]]:

@@ -47,7 +47,7 @@ from cluster.inputs import RoomsQuery
 from cluster.messages import BroadcastItem, RoomRequest, RoomResponse
 from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
-from cluster.values.rooms import ROOM_NAME_PATTERN, Keep, Token, room_topic
+from cluster.values.rooms import BEHAVIOUR_NAME_PATTERN, ROOM_NAME_PATTERN, Keep, Token, room_topic
 from cluster.values.snapshot import RoomRow, RoomState
 
 
@@ -158,7 +158,6 @@ TOKEN: Final = "X-Masterless-Room-Token"
 Act = Literal["call", "cast", "open", "close"]
 
 _NAME: Final = re.compile(ROOM_NAME_PATTERN, re.ASCII)
-_BEHAVIOUR: Final = re.compile(r"[a-z0-9_-]{1,32}\Z")
 _ACTS: Final[tuple[Act, ...]] = get_args(Act)
 _KEEPS: Final[tuple[Keep, ...]] = get_args(Keep)
 
@@ -183,13 +182,11 @@ async def post_to_room(api: ApiContext, name: str, request: HttpRequest) -> Http
     idempotent = parse_flag(parameters, "again", "if the message is idempotent")
     if act == "close":
         _reject_body(request, "close")
-    if act != "open":
-        for parameter in ("behaviour", "keep"):
-            if parameter in parameters:
-                detail = f"{parameter} is valid only with act=open"
-                raise HttpError(400, "unknown parameter", detail)
+    for parameter in ("behaviour", "keep"):
+        if act != "open" and parameter in parameters:
+            raise HttpError(400, "unknown parameter", f"{parameter} is valid only with act=open")
     behaviour = parameters.get("behaviour", "quiz")
-    if not _BEHAVIOUR.match(behaviour):
+    if not re.match(BEHAVIOUR_NAME_PATTERN, behaviour):
         raise HttpError(
             400,
             "bad behaviour",

@@ -14,7 +14,9 @@ from __future__ import annotations
 
 import re
 from base64 import b64encode
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
+from contextlib import closing
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -58,10 +60,10 @@ for other requests.
 """
 
 
-_Identity = tuple[str, int, int]
+_MessageId = tuple[str, int, int]
 
 
-def _message_identity(item: BroadcastItem) -> _Identity:
+def _message_identity(item: BroadcastItem) -> _MessageId:
     return item.origin, item.epoch, item.number
 
 
@@ -87,14 +89,11 @@ class TopicFeeds:
         if self._count >= LISTENERS_MAX:
             full = _subscriber_limit_error()
             raise HttpError(full.status, full.error, full.detail)
-
-        def start_stream(send: Send) -> Awaitable[None]:
-            return self._stream_topic(send, topic, encode or topic_frame, with_history=kept)
-
-        return Upgrade(start_stream, lines=True)
+        feed = partial(self._stream_topic, topic, encode or topic_frame, with_history=kept)
+        return Upgrade(feed, lines=True)
 
     async def _stream_topic(
-        self, send: Send, topic: str, encode: Frame, *, with_history: bool
+        self, topic: str, encode: Frame, send: Send, *, with_history: bool
     ) -> None:
         self._count += 1
         try:
@@ -105,19 +104,13 @@ class TopicFeeds:
             if isinstance(listener, Refusal):
                 await send(_to_json({"error": listener.error, "detail": listener.detail}))
                 return
-            try:
-                already_sent = (
-                    await self._send_history(send, topic, encode)
-                    if with_history
-                    else set[_Identity]()
-                )
-                await self._forward_messages(listener, send, topic, encode, already_sent)
-            finally:
-                listener.close()
+            with closing(listener):
+                history = await self._send_history(send, topic, encode) if with_history else ()
+                await self._forward_messages(listener, send, topic, encode, set(history))
         finally:
             self._count -= 1
 
-    async def _send_history(self, send: Send, topic: str, encode: Frame) -> set[_Identity]:
+    async def _send_history(self, send: Send, topic: str, encode: Frame) -> set[_MessageId]:
         """Send the topic's retained messages, and return their identifiers."""
         response = await self._node.request(TopicQuery(topic))
         items = response.items if isinstance(response, TopicHistory) else ()
@@ -131,7 +124,7 @@ class TopicFeeds:
         send: Send,
         topic: str,
         encode: Frame,
-        already_sent: set[_Identity],
+        already_sent: set[_MessageId],
     ) -> None:
         """Forward new messages to a subscriber until the node stops. Skip the messages in
         `already_sent`, because a new subscription might deliver them again.
@@ -279,13 +272,9 @@ async def stop_pipeline(api: ApiContext, name: str, request: HttpRequest) -> Htt
 
 def _describe_pipeline(entry: FlowEntry) -> dict[str, object]:
     spec = entry.spec
+    stages = [asdict(stage) for stage in spec.stages]
     fields = {"by": entry.by, "version": entry.version, "stopped": entry.stopped}
-    return {
-        **asdict(spec),
-        "min_demand": spec.low_watermark,
-        "stages": [asdict(stage) for stage in spec.stages],
-        **fields,
-    }
+    return {**asdict(spec), "min_demand": spec.low_watermark, "stages": stages, **fields}
 
 
 ROUTES: Final = (

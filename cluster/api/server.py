@@ -114,11 +114,8 @@ class HttpServer:
         except Exception:
             # Log the details of a handler's bug, but don't reveal them to the client.
             LOG.exception("internal error while handling an HTTP request:")
-            return _to_aiohttp_response(
-                HttpError(
-                    500, "defect", "internal error. See the node's log for details"
-                ).response()
-            )
+            defect = HttpError(500, "defect", "internal error. See the node's log for details")
+            return _to_aiohttp_response(defect.response())
 
     async def _with_body(self, request: web.BaseRequest, parsed: HttpRequest) -> HttpRequest:
         limit = f"the request body exceeds the limit of {self._body_bytes_max} bytes"
@@ -202,10 +199,8 @@ class _Connection(web.RequestHandler):
             or "the request is not valid HTTP/1.1"
         )
         if isinstance(exc, LineTooLong):
-            status, detail = (
-                431,
-                f"the request line or a header exceeds the limit of {HEAD_BYTES_MAX} bytes",
-            )
+            status = 431
+            detail = f"the request line or a header exceeds the limit of {HEAD_BYTES_MAX} bytes"
         response = _to_aiohttp_response(HttpError(status, "bad request", detail).response())
         response.force_close()
         return response
@@ -215,10 +210,8 @@ def _parse_head(request: web.BaseRequest) -> HttpRequest:
     """Validate the request line and headers, and return the request without its body. Raise
     HttpError if they are invalid.
     """
-    if request.version not in (
-        HttpVersion10,
-        HttpVersion11,
-    ):  # Proxies and health checks still use HTTP/1.0.
+    # Proxies and health checks still use HTTP/1.0.
+    if request.version not in (HttpVersion10, HttpVersion11):
         raise HttpError(
             505, "version not supported", "the HTTP version is not supported. Use HTTP/1.1"
         )
@@ -329,14 +322,7 @@ async def _serve_line_stream(request: web.BaseRequest, feed: Feed) -> web.Stream
 
 async def _stream_to_websocket(ws: web.WebSocketResponse, feed: Feed) -> None:
     with suppress(ConnectionError):
-        await feed(lambda message: _send_message(ws, message))
-
-
-async def _send_message(ws: web.WebSocketResponse, message: bytes | str) -> None:
-    if isinstance(message, str):
-        await ws.send_str(message)
-    else:
-        await ws.send_bytes(message)
+        await feed(lambda data: ws.send_str(data) if isinstance(data, str) else ws.send_bytes(data))
 
 
 async def _discard_incoming(ws: web.WebSocketResponse) -> None:
@@ -400,21 +386,19 @@ class HttpApi:
             )
         self._check_host_and_origin(request)
         route, rest = self._route(request.path)
-        if self._tokens is None or route.right == "none":
-            return await self._dispatch(route, rest, request)
-        right: Right = route.right or ("read" if request.method in ("GET", "HEAD") else "write")
-        self._tokens.check(request, right)
+        tokens = None if route.right == "none" else self._tokens
+        scope: Right = "read" if request.method in ("GET", "HEAD") else "write"
+        if route.right == "hurt":
+            scope = "hurt"
+        if tokens is not None:
+            tokens.check(request, scope)
         try:
-            return await self._dispatch(route, rest, request)
+            argument = route.argument(self._context.node, rest)
+            return await route.handler(request.method)(self._context, argument, request)
         except Upgrade as upgrade:
-            upgrade.feed = self._tokens.guard_stream(upgrade.feed, request, right)
+            if tokens is not None:
+                upgrade.feed = tokens.guard_stream(upgrade.feed, request, scope)
             raise
-
-    async def _dispatch(
-        self, route: Route, path_parameter: str, request: HttpRequest
-    ) -> HttpResponse:
-        argument = route.argument(self._context.node, path_parameter)
-        return await route.handler(request.method)(self._context, argument, request)
 
     def _route(self, path: str) -> tuple[Route, str]:
         """Return the route that matches a path, and the value of its path parameter. Raise

@@ -37,7 +37,7 @@ class AsyncLineStream:
 
     def __init__(self, response: aiohttp.ClientResponse, silence: StreamIdleTimer) -> None:
         self._response = response
-        self._silence = silence
+        self._idle_timer = silence
         self._buffer = bytearray()
 
     async def read_line(self, deadline: float) -> bytes:
@@ -46,9 +46,9 @@ class AsyncLineStream:
         Raises TimeoutError at `deadline`. The stream remains usable after a timeout or a cancellation.
         """
         try:
-            return await self._read_line(self._silence.read_timeout_s(deadline))
+            return await self._read_line(self._idle_timer.read_timeout_s(deadline))
         except TimeoutError:
-            if not self._silence.has_expired:
+            if not self._idle_timer.has_expired:
                 raise
         try:
             return await self._read_line(LAST_CHANCE_S)
@@ -65,7 +65,7 @@ class AsyncLineStream:
                 if not data or len(self._buffer) > LINE_BYTES_MAX:
                     return b""
                 self._buffer += data
-                self._silence.reset()
+                self._idle_timer.reset()
         line = bytes(self._buffer[:end])
         del self._buffer[:end]
         return line
@@ -127,9 +127,7 @@ class AsyncTransport:
                 allow_redirects=False,
                 middlewares=(_prevent_retry,) if once else None,
             ) as response:
-                return HttpReply(
-                    response.status, dict(response.headers), await _read_body(response)
-                )
+                return await _read_reply(response)
         except _NoRetryError as wrapper:
             raise await _to_transport_error(address, wrapper.error) from wrapper.error
         except FAILURES as error:
@@ -153,8 +151,7 @@ class AsyncTransport:
                     reply = HttpReply(200, dict(response.headers), b"")
                     return reply, AsyncLineStream(response, StreamIdleTimer(reply, self._timeout_s))
                 async with response:
-                    body = await _read_body(response)
-                return HttpReply(response.status, dict(response.headers), body), None
+                    return await _read_reply(response), None
         except FAILURES as error:
             raise await _to_transport_error(address, error) from error
 
@@ -178,7 +175,7 @@ class AsyncTransport:
         return self._stream_session
 
 
-async def _read_body(response: aiohttp.ClientResponse) -> bytes:
+async def _read_reply(response: aiohttp.ClientResponse) -> HttpReply:
     chunks: list[bytes] = []
     size = 0
     while chunk := await response.content.readany():
@@ -186,7 +183,7 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
         if size > ANSWER_BYTES_MAX:
             raise ResponseTooLongError(f"the response is larger than {ANSWER_BYTES_MAX:,} bytes")
         chunks.append(chunk)
-    return b"".join(chunks)
+    return HttpReply(response.status, dict(response.headers), b"".join(chunks))
 
 
 class _NoRetryError(Exception):
@@ -212,12 +209,11 @@ async def _to_transport_error(address: str, error: Exception) -> TransportError:
     sent = not isinstance(error, aiohttp.ClientConnectorError | aiohttp.ConnectionTimeoutError)
     kind: TransportErrorKind = "closed"
     if isinstance(error, aiohttp.ClientSSLError):
-        plaintext = is_plaintext_response(error.__cause__)
-        kind = (
-            "gossip-port"
-            if plaintext and await asyncio.to_thread(is_gossip_port, address)
-            else "tls"
-        )
+        kind = "tls"
+        if is_plaintext_response(error.__cause__) and await asyncio.to_thread(
+            is_gossip_port, address
+        ):
+            kind = "gossip-port"
     elif isinstance(error, aiohttp.ClientConnectorError):
         kind = "refused" if isinstance(error.os_error, ConnectionRefusedError) else "unreachable"
     elif isinstance(error, TimeoutError):

@@ -167,9 +167,10 @@ class Failover:
                 result = yield Attempt(address, request)
                 assert result is not None
                 self._first = index
-                if _is_accepted(result, accept, required_header):
-                    assert isinstance(result, HttpReply)
-                    return result
+                if isinstance(result, HttpReply):
+                    has_header = not required_header or result.header(required_header)
+                    if has_header and result.status in accept:
+                        return result
                 failure = _error_for_attempt(address, result, accept, is_write=effect != "read")
                 if isinstance(failure, OutcomeUnknownError):
                     unknown = failure
@@ -191,12 +192,6 @@ def _with_header(request: Request, name: str, value: str) -> Request:
     return request._replace(headers={**(request.headers or {}), name: value})
 
 
-def _is_accepted(result: HttpReply | TransportError, accept: Collection[int], header: str) -> bool:
-    if isinstance(result, TransportError):
-        return False
-    return result.status in accept and bool(not header or result.header(header))
-
-
 def _gossip_port_error(address: str, advice: str, response: HttpReply | None) -> RequestError:
     message = f"{address} is a node's gossip port, so nothing was read or written. {advice}"
     return RequestError(message, "protocol", GOSSIP_PORT, advice, response)
@@ -215,24 +210,23 @@ def _error_for_attempt(
         message, uncertain, response = str(result), result.sent, None
     else:
         status, response = result.status, result
+        kind = _KIND_OF_STATUS.get(status, "rejected")
         try:
             problem = {} if status in accept else json.loads(result.body)
             code, detail = str(problem["error"]), str(problem["detail"])
         except (ValueError, KeyError, TypeError, RecursionError):
-            kind, uncertain = "protocol", not 400 <= status < 500
-            message = f"{address} is not a masterless node (HTTP status {status})"
+            uncertain = not 400 <= status < 500
             if status not in accept and result.header("Server") == "masterless":
-                kind = _KIND_OF_STATUS.get(status, "rejected")
                 detail = f"the status {status} is not one of the accepted statuses"
                 message = f"{address} responded, but {detail}"
+            else:
+                kind = "protocol"
+                message = f"{address} is not a masterless node (HTTP status {status})"
         else:
             if code == GOSSIP_PORT:
                 return _gossip_port_error(address, detail, response)
-            kind = (
-                "room-crashed"
-                if code in _ROOM_FAILURES
-                else _KIND_OF_STATUS.get(status, "rejected")
-            )
+            if code in _ROOM_FAILURES:
+                kind = "room-crashed"
             message = f"{address} returned {status} {code}: {detail}"
             uncertain = (
                 bool(problem.get("may_still_land"))

@@ -126,14 +126,9 @@ def update(
 def _write(
     nodes: Failover, key: Key, request: Request, *, idempotent: bool
 ) -> Operation[WriteResult]:
-    reply = yield from nodes.send(
-        request, _effect_for_idempotence(idempotent), (200, 201), PROOF_HEADER
-    )
+    effect: Effect = "idempotent" if idempotent else "non-idempotent"
+    reply = yield from nodes.send(request, effect, (200, 201), PROOF_HEADER)
     return WriteResult(key, reply)
-
-
-def _effect_for_idempotence(idempotent: bool) -> Effect:
-    return "idempotent" if idempotent else "non-idempotent"
 
 
 def open_room(
@@ -164,9 +159,8 @@ def _room_operation(
     nodes: Failover, path: str, body: bytes, *, idempotent: bool
 ) -> Operation[RoomResult]:
     request = Request("POST", path, body)
-    reply = yield from nodes.send(
-        request, _effect_for_idempotence(idempotent), (200, 201, 202), ROOM_NODE_HEADER
-    )
+    effect: Effect = "idempotent" if idempotent else "non-idempotent"
+    reply = yield from nodes.send(request, effect, (200, 201, 202), ROOM_NODE_HEADER)
     return RoomResult(reply)
 
 

@@ -23,9 +23,8 @@ def client_context(ca_file: str = "", cert_file: str = "", key_file: str = "") -
     try:
         context = ssl.create_default_context(cafile=ca_file or None)
     except ssl.SSLError as error:
-        raise _describe_ssl_error(
-            error, "the file contains no CA certificate in PEM format", ca_file
-        ) from None
+        reason = "the file contains no CA certificate in PEM format"
+        raise ssl.SSLError(error.errno, reason, ca_file) from None
     # Python 3.13 and later set this flag. It rejects a CA without the key usage extension, which
     # `openssl req -x509` omits by default, and which curl, redis-cli and etcdctl don't require.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -39,24 +38,17 @@ def _load_client_certificate(context: ssl.SSLContext, cert_file: str, key_file: 
         context.load_cert_chain(cert_file, key_file or None)
     except ssl.SSLError as error:
         if error.reason == "KEY_VALUES_MISMATCH":
-            raise _describe_ssl_error(
-                error, "the key doesn't belong to the certificate", key_file
-            ) from None
+            reason = "the key doesn't belong to the certificate"
+            raise ssl.SSLError(error.errno, reason, key_file) from None
         try:
             ssl.create_default_context(cafile=cert_file)
         except ssl.SSLError:
-            raise _describe_ssl_error(
-                error, "the file contains no certificate in PEM format", cert_file
-            ) from None
+            reason = "the file contains no certificate in PEM format"
+            raise ssl.SSLError(error.errno, reason, cert_file) from None
         reason = "the file contains no usable private key in PEM format"
-        raise _describe_ssl_error(error, reason, key_file or cert_file) from None
+        raise ssl.SSLError(error.errno, reason, key_file or cert_file) from None
     except OSError as error:
         if error.errno not in (errno.EINVAL, errno.ENOTTY, errno.ENXIO):
             raise
         reason = "the private key is encrypted, and no pass phrase was entered"
         raise OSError(error.errno, reason, key_file or cert_file) from None
-
-
-def _describe_ssl_error(error: ssl.SSLError, reason: str, file: str) -> ssl.SSLError:
-    """Return a copy of OpenSSL's error with a readable message and the name of the file."""
-    return ssl.SSLError(error.errno, reason, file)

@@ -43,7 +43,7 @@ class ResponseTooLongError(OSError):
 class DeadlineReader(RawIOBase):
     """Reads a response within a deadline, because a socket's own timeout restarts with every byte.
 
-    Each byte extends the deadline slightly, but never beyond `patience_s` seconds from now. Reading
+    Each byte extends the deadline slightly, but never beyond `timeout_s` seconds from now. Reading
     raises TimeoutError or ResponseTooLongError.
     """
 
@@ -90,7 +90,7 @@ class LineStream:
         self._connection = connection
         self._socket = sock
         self._response = response
-        self._silence = silence
+        self._idle_timer = silence
         self._reading = RLock()
         self._pid = getpid()
 
@@ -104,8 +104,8 @@ class LineStream:
         if self._pid != getpid():
             return b""
         with self._reading:
-            if not self._wait_for_data(self._silence.read_timeout_s(deadline)):
-                if not self._silence.has_expired:
+            if not self._wait_for_data(self._idle_timer.read_timeout_s(deadline)):
+                if not self._idle_timer.has_expired:
                     raise TimeoutError("no message arrived in time")
                 if not self._wait_for_data(LAST_CHANCE_S):
                     return b""
@@ -113,7 +113,7 @@ class LineStream:
                 line = self._response.readline(ANSWER_BYTES_MAX)
             except (OSError, HTTPException):
                 return b""
-        self._silence.reset()
+        self._idle_timer.reset()
         return line if line.endswith(b"\n") else b""
 
     def _wait_for_data(self, timeout_s: float | None) -> bool:
@@ -147,13 +147,14 @@ class LineStream:
             self._connection.close()
 
 
-def _read_body(response: HTTPResponse) -> bytes:
+def _read_reply(response: HTTPResponse) -> HttpReply:
     """Read the whole response body. Check its size first, because `http.client` would allocate any
     length that the server announces.
     """
     if (response.length or 0) > ANSWER_BYTES_MAX:
         raise ResponseTooLongError("the response exceeds the size limit")
-    return response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
+    body = response.read(ANSWER_BYTES_MAX) if response.chunked else response.read()
+    return HttpReply(response.status, dict(response.getheaders()), body)
 
 
 class Transport:
@@ -209,9 +210,7 @@ class Transport:
             if self._closed:  # Another thread closed the transport while this one connected.
                 raise client_closed_error(address)
             with self._send_request(connection, request) as response:
-                reply = HttpReply(
-                    response.status, dict(response.getheaders()), _read_body(response)
-                )
+                reply = _read_reply(response)
             reusable = connection.sock is not None
         except (OSError, HTTPException) as error:
             raise _to_transport_error(address, error, sent=True) from error

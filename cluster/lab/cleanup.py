@@ -63,10 +63,8 @@ class Cleanup:
             pid = int(line[1:])
             if line[0] == "+" and len(self.held) < REGISTERED_MAX:
                 self.held[pid] = _open_pidfd(pid)
-            elif line[0] == "-":
-                fd = self.held.pop(pid, -1)
-                if fd >= 0:
-                    os.close(fd)
+            elif line[0] == "-" and (fd := self.held.pop(pid, -1)) >= 0:
+                os.close(fd)
 
     def clean_up(self) -> None:
         """Kill the registered processes, wait for them to exit, and remove the registered
@@ -103,11 +101,8 @@ def _processes_with(entries: set[bytes], file_name: str, separator: bytes) -> li
 
 
 def _open_pidfd(pid: int) -> int:
-    opener = getattr(os, "pidfd_open", None)
-    if opener is None:
-        return -1
     try:
-        return opener(pid)
+        return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else -1
     except OSError:
         return -1
 

@@ -71,6 +71,7 @@ from cluster.lab.readiness import (
 )
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.runtime.storage.datadir import describe_lock_conflict
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.faults import ONE_WAY, FaultOrder
 from cluster.values.members import Address, NodeId
 
@@ -173,8 +174,8 @@ class Lab:
         self._facts = facts
         self._cleanup: CleanupProcess | None = None
         self._fork_server = server
-        self._watchers: set[asyncio.Task[None]] = set()
-        self._starts: set[asyncio.Task[None]] = set()
+        self._watchers = TaskSet()
+        self._starts = TaskSet()
         self._stopped = False
 
     # --- cluster lifecycle -----------------------------------------------------------------------
@@ -228,9 +229,9 @@ class Lab:
             self.nodes,
             lambda: (
                 is_serving(
-                    window, names, self.architecture, allow_absent_members=allow_absent_members
+                    address, names, self.architecture, allow_absent_members=allow_absent_members
                 )
-                for window in self.http_addresses_by_node().values()
+                for address in self.http_addresses_by_node().values()
             ),
             SERVE_TIMEOUT_NS,
         )
@@ -241,11 +242,7 @@ class Lab:
         """
         nodes = self.nodes.running()
         terms = await asyncio.gather(*(master_term(node.http_address) for node in nodes))
-        term, _, name = max(
-            ((t, -n, node.name) for n, (t, node) in enumerate(zip(terms, nodes, strict=True))),
-            default=(0, 0, None),
-        )
-        return name if term else None
+        return nodes[terms.index(max(terms))].name if any(terms) else None
 
     async def wait_for_hint_delivery(self) -> bool:
         """Wait until the running nodes have delivered all their hints. Return False on timeout."""
@@ -260,10 +257,7 @@ class Lab:
         if self._stopped:
             return
         self._stopped = True
-        starts = list(self._starts)
-        for task in starts:
-            task.cancel()
-        await asyncio.gather(*starts, return_exceptions=True)
+        await cancel_and_wait(*self._starts)
         for node in self.nodes.all():
             if node.process is not None:
                 node.process.kill()
@@ -283,12 +277,8 @@ class Lab:
         """Return the addresses of the cluster's nodes, including nodes that are down. Nodes that
         have left or were never started are omitted.
         """
-        present = self.nodes.not_departed()
-        return tuple(
-            NodeAddresses(s.name, s.gossip, s.http_address)
-            for s in present
-            if s.http_address != ANY_PORT
-        )
+        started = [node for node in self.nodes.not_departed() if node.http_address != ANY_PORT]
+        return tuple(NodeAddresses(node.name, node.gossip, node.http_address) for node in started)
 
     def is_paused(self, name: NodeId) -> bool:
         process = self.nodes.get(name).process
@@ -332,8 +322,8 @@ class Lab:
                 return await self.undo()
             case "lose", (percent,) if percent.isdecimal():
                 return await self.links.set_packet_loss(int(percent))
-            case "slow", (name, late_ms) if late_ms.isdecimal():
-                return await self.links.set_packet_delay(name, int(late_ms))
+            case "slow", (name, delay_ms) if delay_ms.isdecimal():
+                return await self.links.set_packet_delay(name, int(delay_ms))
             case _:
                 raise LabError(
                     f"A live cluster does not support the command `{order} {' '.join(nodes)}`.",
@@ -358,9 +348,17 @@ class Lab:
 
     async def wipe(self, name: NodeId) -> str:
         """Kill a node with SIGKILL and delete its data directory. Return a status message."""
-        message = await self._wipe(name)
+        await self._kill(name)
+        node = self.nodes.get(name)
+        self._facts.emit(FaultInjected("wipe", name))
+        node.wiped = True
+        # The loop's default executor can't be shut down while the interpreter exits.
+        thread = ThreadPoolExecutor(1)
+        removal = thread.submit(shutil.rmtree, node.data, ignore_errors=True)
+        thread.shutdown(wait=False)
+        await asyncio.wrap_future(removal)
         self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
-        return message
+        return f"{name} was killed and its data was deleted."
 
     async def restart(self, name: NodeId) -> str:
         """Restart a node with the same name and data directory, and return a status message.
@@ -436,18 +434,6 @@ class Lab:
         process.kill()
         await self.nodes.get(name).gone.wait()
         return f"{name} was killed (kill -9, process {process.pid})."
-
-    async def _wipe(self, name: NodeId) -> str:
-        await self._kill(name)
-        node = self.nodes.get(name)
-        self._facts.emit(FaultInjected("wipe", name))
-        node.wiped = True
-        # The loop's default executor can't be shut down while the interpreter exits.
-        thread = ThreadPoolExecutor(1)
-        removal = thread.submit(shutil.rmtree, node.data, ignore_errors=True)
-        thread.shutdown(wait=False)
-        await asyncio.wrap_future(removal)
-        return f"{name} was killed and its data was deleted."
 
     async def _restart(self, name: NodeId) -> str:
         node = self.nodes.get(name)
@@ -535,9 +521,7 @@ class Lab:
         node.forget_network_faults()
         node.gone.clear()
         self._emit_process_state(node.name, process)
-        watcher = asyncio.get_running_loop().create_task(self._watch_process_exit(node, process))
-        self._watchers.add(watcher)
-        watcher.add_done_callback(self._watchers.discard)
+        self._watchers.spawn(self._watch_process_exit(node, process))
 
     async def _launch(self, node: LabNode, seeds: tuple[Address, ...]) -> NodeProcess:
         """Start a node's process, and wait until it is ready."""
@@ -585,15 +569,7 @@ class Lab:
 
         `stop` cancels the coroutines.
         """
-        loop = asyncio.get_running_loop()
-        tasks = [loop.create_task(coroutine) for coroutine in coroutines]
-        self._starts.update(tasks)
-        try:
-            results = await asyncio.gather(*tasks, return_exceptions=True)
-        finally:
-            self._starts.difference_update(tasks)
-            for task in tasks:
-                task.cancel()
+        results = await asyncio.gather(*map(self._starts.spawn, coroutines), return_exceptions=True)
         self._check_not_stopped()
         for result in results:
             if isinstance(result, BaseException):

@@ -92,26 +92,17 @@ class PeerConnections:
         first, began_us = earlier or (WriteId(os.urandom(ID_BYTES)), now_us)
         write_id = first.repeated(now_us - began_us) if earlier else first
         request = PutRequest(key.encode(), value, CONTENT_TYPE, context, write_id=write_id)
-        result = await self._send(node, request)
-        if result == "acknowledged":
-            self._unsure.pop((key, value), None)
-        elif result == "maybe":
-            self._unsure[key, value] = first, began_us
-            if len(self._unsure) > UNSURE_WRITES_MAX:
-                del self._unsure[next(iter(self._unsure))]
-        return result
-
-    async def _send(self, node: NodeAddresses, request: PutRequest) -> PutResult:
         response = await self._connections.connection_to(node.name, node.gossip).call(request)
-        if not isinstance(response, WriteResponse):
+        outcome = response.outcome if isinstance(response, WriteResponse) else None
+        if outcome == "ok":
+            self._unsure.pop((key, value), None)
+            return "acknowledged"
+        if outcome != "maybe written":
             return "refused"
-        match response.outcome:
-            case "ok":
-                return "acknowledged"
-            case "maybe written":
-                return "maybe"
-            case _:
-                return "refused"
+        self._unsure[key, value] = first, began_us
+        if len(self._unsure) > UNSURE_WRITES_MAX:
+            del self._unsure[next(iter(self._unsure))]
+        return "maybe"
 
     async def get(self, node: NodeAddresses, key: str) -> Reading | None:
         response = await self._connections.connection_to(node.name, node.gossip).get(key.encode())

@@ -38,6 +38,7 @@ from cluster.lab.processes import Ready
 from cluster.lab.quiz_load import Workload, WorkloadOptions
 from cluster.lab.room_load import QuizRoomWorkload, RoomsOptions
 from cluster.runtime.process import without_ignored_sighup
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.faults import FaultOrder
 from cluster.values.members import Address, NodeId
 from cluster.values.rooms import Keep
@@ -110,10 +111,7 @@ class Demo:
         """Stop the workload and all nodes. This method is idempotent, and safe to call during
         `start`.
         """
-        tasks = [task for task in (self._workload_starter, self._audit_task) if task is not None]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(self._workload_starter, self._audit_task)
         await asyncio.gather(self.workload.stop(), self.players.stop())
         await self.lab.stop()
 
@@ -142,29 +140,29 @@ class Demo:
         """Run a fault command as `Lab.inject` does. If it ends a fault, check for lost writes."""
         ends_fault = self.lab.ends_fault(order, nodes)
         message = await self.lab.inject(order, *nodes)
-        return self._schedule_lost_write_check(message) if ends_fault else message
+        if ends_fault:
+            if self._audit_task is not None:
+                self._audit_task.cancel()
+            self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
+        return message
 
     async def kill(self, name: NodeId) -> str:
         return await self.lab.kill(name)
 
     async def restart(self, name: NodeId) -> str:
         """Restart a killed node with the same name, data directory and ports."""
-        return self._schedule_lost_write_check(await self.lab.restart(name))
+        return await self.inject("start", name)
 
     async def pause(self, name: NodeId) -> str:
         """Pause a node with SIGSTOP, or resume it if it is already paused."""
-        if self.lab.is_paused(name):
-            return await self.resume(name)
-        return await self.lab.pause(name)
+        return await self.inject("pause", name)
 
     async def resume(self, name: NodeId) -> str:
-        return self._schedule_lost_write_check(await self.lab.resume(name))
+        return await self.inject("resume", name)
 
     async def isolate(self, name: NodeId) -> str:
         """Cut all links between a node and its peers, or heal them if the node is already isolated."""
-        if self.lab.links.is_isolated(name):
-            return self._schedule_lost_write_check(await self.lab.links.heal(name))
-        return await self.lab.links.isolate(name)
+        return await self.inject("isolate", name)
 
     async def cut(self, a: NodeId, b: NodeId) -> str:
         return await self.lab.links.cut(a, b)
@@ -174,7 +172,7 @@ class Demo:
         return await self.lab.links.partition(side)
 
     async def heal(self) -> str:
-        return self._schedule_lost_write_check(await self.lab.links.heal())
+        return await self.inject("heal")
 
     async def add(self) -> str:
         return await self.lab.add()
@@ -183,7 +181,7 @@ class Demo:
         return await self.lab.leave(name)
 
     async def undo(self) -> str:
-        return self._schedule_lost_write_check(await self.lab.undo())
+        return await self.inject("undo")
 
     async def check_lost_writes(self, sample_size: int = 0) -> LostWriteReport:
         """Check for lost writes by reading back quiz answers that the cluster acknowledged. Report
@@ -217,15 +215,6 @@ class Demo:
         remaining = await self.players.count_answers(room)
         self._facts.emit(RoomCounted(room, keep, acknowledged, remaining))
         return f"{room} has {remaining} of the {acknowledged} answers it acknowledged."
-
-    def _schedule_lost_write_check(self, status_message: str) -> str:
-        """Schedule a check for lost writes, which runs once the cluster has recovered from a fault.
-        Return `status_message` unchanged.
-        """
-        if self._audit_task is not None:
-            self._audit_task.cancel()
-        self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
-        return status_message
 
     async def _check_writes_after_recovery(self) -> None:
         # A write that went to fallback nodes is readable everywhere only after hinted handoff.

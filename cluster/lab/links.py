@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Iterable
+from collections.abc import Awaitable, Iterable
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -178,11 +178,9 @@ class LabLinks:
 
     async def heal(self, name: NodeId | None = None, *, undoable: bool = True) -> str:
         """Heal all cuts, including those of other clients, or only the isolation of the node `name`."""
-        if name is None:
-            cuts = list(self._cuts.acts)
-        else:
-            isolation = self._cuts.find_isolating_cut(name)
-            cuts = [isolation] if isolation is not None else []
+        cuts = list(self._cuts.acts)
+        if name is not None:
+            cuts = [cut for cut in cuts if cut == self._cuts.find_isolating_cut(name)]
         healed_others = name is None and await self._heal_faults_of_other_clients()
         if not cuts and not healed_others:
             commands = ["lose nothing"] * bool(self._loss_percent)  # verbatim
@@ -273,27 +271,16 @@ class LabLinks:
         raises the error.
         """
         async with self._update_lock:
-            await self._send_faults_to_nodes(require_all=require_all)
-
-    async def _send_faults_to_nodes(self, *, require_all: bool) -> None:
-        names = self._nodes.names()
-        loss_fraction = loss_fraction_per_endpoint(self._loss_percent)
-        updates = [
-            (node, wanted)
-            for node in self._nodes.running()
-            if (node.cut_peers, node.one_way_peers, node.loss_fraction, node.delay_ms)
-            != (
-                wanted := (
-                    blocked := self._cuts.nodes_cut_off_from(node.name, names),
-                    self._cuts.one_way_targets_of(node.name) - blocked,
-                    loss_fraction,
-                    self._delays_ms.get(node.name, 0),
-                )
-            )
-        ]
-        results = await asyncio.gather(
-            *(_sync_node_faults(node, *wanted) for node, wanted in updates), return_exceptions=True
-        )
+            names, loss = self._nodes.names(), loss_fraction_per_endpoint(self._loss_percent)
+            updates: list[Awaitable[None]] = []
+            for node in self._nodes.running():
+                blocked = self._cuts.nodes_cut_off_from(node.name, names)
+                one_way = self._cuts.one_way_targets_of(node.name) - blocked
+                wanted = blocked, one_way, loss, self._delays_ms.get(node.name, 0)
+                current = node.cut_peers, node.one_way_peers, node.loss_fraction, node.delay_ms
+                if wanted != current:
+                    updates.append(_sync_node_faults(node, *wanted))
+            results = await asyncio.gather(*updates, return_exceptions=True)
         failures = [result for result in results if isinstance(result, BaseException)]
         if failures and (require_all or len(failures) == len(updates)):
             raise failures[0]
@@ -355,9 +342,8 @@ class LabLinks:
         for active_cut in cuts:
             self._cuts.remove(active_cut)
         try:
-            await self.sync_faults(
-                require_all=True
-            )  # A link stays cut unless both ends are updated.
+            # A link stays cut unless both ends are updated.
+            await self.sync_faults(require_all=True)
         except LabError:
             for active_cut in cuts:
                 self._cuts.add(active_cut)  # Allow the heal to be retried.

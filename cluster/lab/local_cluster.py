@@ -23,6 +23,7 @@ from cluster.client.sync_client import Client
 from cluster.config import ArchitectureName
 from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import NodeId
 
 if TYPE_CHECKING:
@@ -252,7 +253,5 @@ class LocalCluster:
 
     async def _stop_when_closed(self) -> None:
         await self._closing.wait()
-        for task in self._actions:
-            task.cancel()
-        await asyncio.gather(*self._actions, return_exceptions=True)
+        await cancel_and_wait(*self._actions)
         await self._lab.stop()

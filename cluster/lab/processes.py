@@ -156,14 +156,8 @@ class NodeStart(Struct, frozen=True):
         """
         command = [sys.executable, "-P", "-m", "cluster", "--stdin-guard"]
         command += ["--name", self.name, "--data", self.data, "--cluster", self.cluster]
-        command += [
-            "--gossip",
-            self.gossip,
-            "--window",
-            self.http_address,
-            "--profile",
-            self.profile,
-        ]
+        command += ["--gossip", self.gossip, "--window", self.http_address]
+        command += ["--profile", self.profile]
         for address in self.join:
             command += ["--join", address]
         if self.allow_faults:
@@ -215,20 +209,20 @@ class NodeProcess:
         """Kill the process with SIGKILL, so that it neither leaves the cluster nor flushes its
         writes.
         """
-        self._send_signal(signal.SIGKILL)
+        send_signal(self._process, signal.SIGKILL)
 
     def pause(self) -> None:
         """Suspend the process with SIGSTOP."""
-        self._send_signal(signal.SIGSTOP)
+        send_signal(self._process, signal.SIGSTOP)
         self.paused = True
 
     def resume(self) -> None:
-        self._send_signal(signal.SIGCONT)
+        send_signal(self._process, signal.SIGCONT)
         self.paused = False
 
     def terminate(self) -> None:
         """Send SIGTERM, which makes the node leave the cluster gracefully."""
-        self._send_signal(signal.SIGTERM)
+        send_signal(self._process, signal.SIGTERM)
 
     async def wait(self) -> str:
         """Wait for the process to exit, and return a description of why it exited. The description
@@ -243,9 +237,6 @@ class NodeProcess:
         if self.failure is not None:
             return self.failure.detail
         return lines[-1].removeprefix("masterless: ") if lines else exit_status
-
-    def _send_signal(self, signal_number: int) -> None:
-        send_signal(self._process, signal_number)
 
 
 def node_environment() -> dict[str, str]:

@@ -9,9 +9,9 @@ per second. The operations can also be retained for consistency checking.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
+from itertools import product
 from random import Random
-from typing import Any
 
 from msgspec import Struct
 
@@ -30,6 +30,7 @@ from cluster.lab.connections import PlayerConnections, Reading
 from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.ledger import AnswerLedger, LostWriteReport
 from cluster.lab.processes import NodeAddresses
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
 
 
@@ -64,9 +65,8 @@ class QuizAnswerGenerator:
             if self._question > self._questions:
                 self._question = 1
                 self._round += 1
-            seats = [(r, p) for r in range(self._rooms) for p in range(self._players)]
-            self._random.shuffle(seats)
-            self._waiting = seats
+            self._waiting = list(product(range(self._rooms), range(self._players)))
+            self._random.shuffle(self._waiting)
         room, player = self._waiting.pop()
         choice = "ABCD"[self._random.randrange(4)]
         thought_ms = self._random.randrange(400, 9_000)
@@ -94,9 +94,9 @@ class LoadHistory(OperationLog[ClientOperation]):
         self, kind: OperationKind, key: str, at: int, value: bytes = b"", read: Iterable[bytes] = ()
     ) -> ClientOperation:
         """Record the start of an operation. `read` contains the values that a write replaces."""
-        saw = self.writes_that_produced(key, map(decode_value, read))
+        replaced = self.writes_that_produced(key, map(decode_value, read))
         operation = ClientOperation(
-            0, 0, kind, key, at, value=decode_value(value), dependencies=saw
+            0, 0, kind, key, at, value=decode_value(value), dependencies=replaced
         )
         self.begin(operation)
         # Treat each operation as a separate client, so that no client has concurrent operations.
@@ -184,7 +184,7 @@ class Workload:
         self._player_connections = connections
         self._turn = 0
         self._failed_at: dict[NodeId, int] = {}
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = TaskSet()
         self._attempts = 0
         """Number of operations that have finished since the last report."""
         self._successes = 0
@@ -195,16 +195,12 @@ class Workload:
         self._loops: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
-        self._loops = [
-            self._spawn(self._start_operations_at_rate()),
-            self._spawn(self._report_periodically()),
-        ]
+        loops = self._start_operations_at_rate(), self._report_periodically()
+        self._loops = [asyncio.create_task(loop) for loop in loops]
 
     async def stop(self) -> None:
         """Stop the load and close the connections. Writes in progress get the outcome "maybe"."""
-        for task in [*self._loops, *self._tasks]:
-            task.cancel()
-        await asyncio.gather(*self._loops, *self._tasks, return_exceptions=True)
+        await cancel_and_wait(*self._loops, *self._tasks)
         self._loops = []
         await self._player_connections.close()
 
@@ -243,15 +239,10 @@ class Workload:
                 self.failed += 1
                 self._end_operation(self.history.begin_operation("write", "", now), "failed")
                 continue
-            reads = len(self.ledger) > 0 and self._random.random() < self.options.reads_share
-            operation = (
-                self._look_up(self.ledger.random_key(self._random))
-                if reads
-                else self._write_answer()
-            )
-            task = self._spawn(operation)
-            self._tasks.add(task)
-            task.add_done_callback(self._tasks.discard)
+            if len(self.ledger) > 0 and self._random.random() < self.options.reads_share:
+                self._tasks.spawn(self._look_up(self.ledger.random_key(self._random)))
+            else:
+                self._tasks.spawn(self._write_answer())
 
     async def write_extra_answers(self, count: int, concurrency: int = 16) -> None:
         """Write `count` answers in addition to the steady load, and wait until they finish."""
@@ -422,6 +413,3 @@ class Workload:
                 return reading
             await asyncio.sleep(self.options.audit_wait_s)
         return None
-
-    def _spawn(self, coroutine: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        return asyncio.get_running_loop().create_task(coroutine)

@@ -47,13 +47,11 @@ async def is_serving(
     if allow_absent_members:
         ring_complete, members_visible = expected_members <= ring_members, names <= known
     else:
-        ring_complete, members_visible = (
-            expected_members == ring_members,
-            names == known or architecture.kind == "masterless",
-        )
+        ring_complete = expected_members == ring_members
+        members_visible = names == known or architecture.kind == "masterless"
     # A newly elected master leads only after it has read the state of a majority.
-    rule = snapshot.followed_master
-    has_master = bool(rule.master) and (rule.master != snapshot.name or rule.leads)
+    followed = snapshot.followed_master
+    has_master = bool(followed.master) and (followed.master != snapshot.name or followed.leads)
     return ring_complete and members_visible and (has_master or architecture.kind == "masterless")
 
 
@@ -64,11 +62,9 @@ async def master_term(http_address: Address) -> int:
     If the architecture has no elections, the master's term is 1.
     """
     snapshot = await _snapshot(http_address)
-    return (
-        max(1, snapshot.followed_master.term)
-        if snapshot is not None and snapshot.followed_master.leads
-        else 0
-    )
+    if snapshot is None or not snapshot.followed_master.leads:
+        return 0
+    return max(1, snapshot.followed_master.term)
 
 
 async def has_no_hints(http_address: Address) -> bool:

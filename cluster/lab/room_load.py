@@ -6,6 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from random import Random
 from typing import Any, Final
 
@@ -16,8 +17,9 @@ from msgspec.structs import replace
 from cluster.lab.connections import NodeConnections
 from cluster.lab.lab_facts import LabError
 from cluster.lab.processes import NodeAddresses
-from cluster.messages import Refusal, RoomRequest, RoomResponse
+from cluster.messages import RoomRequest, RoomResponse
 from cluster.rooms import quiz as short
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.receipts import ID_BYTES, WriteId
 from cluster.values.rooms import Keep
 
@@ -78,7 +80,7 @@ class QuizRoomWorkload:
         """The current question number of each open room."""
         self._waiting: list[tuple[str, str]] = []
         """The (room, player) pairs that have not answered the current question yet."""
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = TaskSet()
         self._loop: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -87,10 +89,7 @@ class QuizRoomWorkload:
 
     async def stop(self) -> None:
         """Cancel the requests in progress and close the connections."""
-        tasks = [*self._tasks, *([self._loop] if self._loop is not None else [])]
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*self._tasks, self._loop)
         await self._connections.close()
 
     async def _run(self) -> None:
@@ -99,11 +98,9 @@ class QuizRoomWorkload:
         async def open_room(room: str) -> None:
             async with semaphore:
                 # Opening a room is idempotent, so it is safe to retry.
-                for _ in range(self.options.open_attempts_max):
-                    if await self._send(RoomRequest(room, "open", b"{}", again=True)):
-                        self._questions[room] = 0
-                        return
-                    await asyncio.sleep(OPEN_AGAIN_S)
+                with suppress(LabError):
+                    await self._request_with_retries(RoomRequest(room, "open", b"{}", again=True))
+                    self._questions[room] = 0
 
         names = [f"room-{number}" for number in range(1, self.options.rooms + 1)]
         await asyncio.gather(*map(open_room, names))
@@ -111,9 +108,7 @@ class QuizRoomWorkload:
         while self._questions:
             await asyncio.sleep(pause)
             if len(self._tasks) < self.options.in_flight_max:
-                task = asyncio.get_running_loop().create_task(self._submit_answer())
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
+                self._tasks.spawn(self._submit_answer())
 
     async def _submit_answer(self) -> None:
         """Submit the next player's answer. After all players have answered, advance to the next
@@ -141,7 +136,7 @@ class QuizRoomWorkload:
             self.failed += 1
 
     async def crash_room(self, room: str) -> None:
-        await self._send(RoomRequest(room, "call", _encode({"crash": {}})))
+        await self._try_each_node(RoomRequest(room, "call", _encode({"crash": {}})))
 
     async def run_quiz_room(self, room: str, durability: Keep) -> int:
         """Open a quiz room, submit answers to it, and return how many were acknowledged. `durability`
@@ -162,7 +157,7 @@ class QuizRoomWorkload:
         )
 
     async def _request_with_retries(self, request: RoomRequest) -> bytes:
-        """Retry a request until the room replies. Raise `LabError` after `openings_max` attempts."""
+        """Retry a request until the room replies. Raise `LabError` after `open_attempts_max` attempts."""
         for _ in range(self.options.open_attempts_max):
             response = await self._try_each_node(request)
             if isinstance(response, RoomResponse):
@@ -174,11 +169,8 @@ class QuizRoomWorkload:
         )
 
     async def _call(self, room: str, message: dict[str, Any]) -> bool:
-        return await self._send(RoomRequest(room, "call", _encode(message), again=True))
-
-    async def _send(self, request: RoomRequest) -> bool:
-        """Send a request, failing over between nodes, and return whether it succeeded."""
-        return isinstance(await self._try_each_node(request), RoomResponse)
+        request = RoomRequest(room, "call", _encode(message), again=True)
+        return await self._try_each_node(request) is not None
 
     async def _try_each_node(self, request: RoomRequest) -> RoomResponse | None:
         nodes = list(self._nodes())
@@ -190,9 +182,8 @@ class QuizRoomWorkload:
             attempt = replace(
                 request, write_id=write_id.repeated(age_us) if is_repeat else write_id
             )
-            response: RoomResponse | Refusal = await self._connections.connection_to(
-                node.name, node.gossip
-            ).send_room_request(attempt)
+            client = self._connections.connection_to(node.name, node.gossip)
+            response = await client.send_room_request(attempt)
             if isinstance(response, RoomResponse):
                 return response
             if response.status < 500:

@@ -187,22 +187,14 @@ class Driver:
         """Attach the state machine and its bound sockets, and start delivering inputs."""
         loop = asyncio.get_running_loop()
         self._machine = machine
-        hello = Packet(
-            self.config.cluster,
-            self.name,
-            self.epoch,
-            0,
-            0,
-            traced=False,
-            body=Hello(gossip, answers=True, compound=True),
-        )
+        body = Hello(gossip, answers=True, compound=True)
+        hello = Packet(self.config.cluster, self.name, self.epoch, 0, 0, traced=False, body=body)
         links = PeerLinks(gossip, hello, self, self._faults, self._keyring, self._reachability)
         links.http_address = http_address
         self._links = links
-        wake = loop.call_soon_threadsafe
         self._store.start(
             loop.call_soon,
-            wake,
+            loop.call_soon_threadsafe,
             self._on_persisted,
             self._on_persist_refused,
             self._on_corruption,
@@ -353,8 +345,8 @@ class Driver:
                 disk_error,
                 commits,
                 path_problems=paths,
-                disk_full=self._store.is_full,
-                disk_cause=self._store.error_cause,
+                disk_full=self._store.health.is_full,
+                disk_cause=self._store.health.last_error_cause,
             )
         )
         self._lag_us = 0
@@ -379,12 +371,12 @@ class Driver:
             LOG.warning(message)
 
     def _on_persisted(self, token: int) -> None:
-        store = self._store
-        error, commits = store.last_error, store.synced_commits
-        self.feed(Persisted(token, error, commits, store.is_full, store.error_cause))
+        disk, commits = self._store.health, self._store.synced_commits
+        self.feed(Persisted(token, disk.last_error, commits, disk.is_full, disk.last_error_cause))
 
     def _on_persist_refused(self, token: int, reason: str) -> None:
-        self.feed(PersistRefused(token, reason, self._store.is_full, self._store.error_cause))
+        disk = self._store.health
+        self.feed(PersistRefused(token, reason, disk.is_full, disk.last_error_cause))
 
     def _on_corruption(self, kind: CorruptionKind, partition: int, count: int) -> None:
         self.feed(CorruptionFound(kind, partition, count))
@@ -508,19 +500,10 @@ class Driver:
         if self._links is not None:
             self._links.on_faults_changed()
         in_force = self._faults.in_force()
-        for changed_kind, affected_peers in changed:
-            detail, amounts = "; ".join(in_force), self._faults.fault_amounts_by_peer(changed_kind)
-            self.feed(
-                FaultChanged(
-                    changed_kind,
-                    affected_peers,
-                    detail,
-                    kind == "heal",
-                    in_force,
-                    amounts,
-                    direction,
-                )
-            )
+        detail, healed = "; ".join(in_force), kind == "heal"
+        for fault, affected in changed:
+            amounts = self._faults.fault_amounts_by_peer(fault)
+            self.feed(FaultChanged(fault, affected, detail, healed, in_force, amounts, direction))
         return in_force
 
 

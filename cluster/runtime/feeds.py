@@ -7,6 +7,7 @@ listener that falls behind loses the oldest messages and receives a count of the
 from __future__ import annotations
 
 import asyncio
+from bisect import bisect_right
 from collections import deque
 from collections.abc import Callable
 from typing import Final, Protocol
@@ -33,7 +34,7 @@ class FactLog:
         self._facts_max = facts_max
         self._ring: list[Fact] = []
         self._end = 0
-        self._waiters: list[asyncio.Future[None]] = []
+        self._changed = asyncio.Event()
         self.closed = False
 
     @property
@@ -52,8 +53,7 @@ class FactLog:
         else:
             self._ring[self._end % self._facts_max] = fact
         self._end += 1
-        if self._waiters:
-            self._wake_readers()
+        self._changed.set()
 
     def read(self, position: int, facts_max: int) -> list[Fact]:
         """Return up to `facts_max` facts starting at `position`, which must still be in the log."""
@@ -72,38 +72,20 @@ class FactLog:
         """
         if not self._ring:
             return self._end if seq == 0 else None
-        low, high = self.start_position, self._end
-        while low < high:
-            middle = (low + high) // 2
-            if self._ring[middle % self._facts_max].seq <= seq:
-                low = middle + 1
-            else:
-                high = middle
-        if low == self.start_position and self._ring[low % self._facts_max].seq > seq + 1:
+        ring, size, start = self._ring, self._facts_max, self.start_position
+        if not ring[start % size].seq - 1 <= seq <= ring[(self._end - 1) % size].seq:
             return None
-        newest = self._ring[(self._end - 1) % self._facts_max].seq
-        return low if seq <= newest else None
+        return bisect_right(range(self._end), seq, start, key=lambda at: ring[at % size].seq)
 
     async def wait_for_fact_at(self, position: int) -> None:
         """Wait until a fact is available at `position` or the log is closed."""
         while self._end <= position and not self.closed:
-            waiter = asyncio.get_running_loop().create_future()
-            self._waiters.append(waiter)
-            try:
-                await waiter
-            finally:
-                if waiter in self._waiters:
-                    self._waiters.remove(waiter)
+            self._changed.clear()
+            await self._changed.wait()
 
     def close(self) -> None:
         self.closed = True
-        self._wake_readers()
-
-    def _wake_readers(self) -> None:
-        waiters, self._waiters = self._waiters, []
-        for waiter in waiters:
-            if not waiter.done():
-                waiter.set_result(None)
+        self._changed.set()
 
 
 class FactLogOwner(Protocol):
@@ -195,7 +177,7 @@ class TopicListener:
         self._bytes = 0
         self._full_since = 0.0
         """Event loop time at which the queue exceeded its limit, or 0 if it is within the limit."""
-        self._reader: asyncio.Future[None] | None = None
+        self._changed = asyncio.Event()
 
     def deliver(self, item: BroadcastItem) -> int:
         """Queue a message, and return the number of older messages that were dropped to make space."""
@@ -210,7 +192,7 @@ class TopicListener:
             else:
                 drop_count = self._drop(config.kept_max, config.kept_bytes_max)
         self.dropped += drop_count
-        self._wake_reader()
+        self._changed.set()
         return drop_count
 
     def _exceeds(self, items_max: int, bytes_max: int) -> bool:
@@ -234,11 +216,8 @@ class TopicListener:
         The batch is empty once the listener is closed and its queue is drained.
         """
         while not self._queue and not self.closed:
-            self._reader = asyncio.get_running_loop().create_future()
-            try:
-                await self._reader
-            finally:
-                self._reader = None
+            self._changed.clear()
+            await self._changed.wait()
         items = [self._queue.popleft() for _ in range(min(READ_MAX, len(self._queue)))]
         self._bytes -= sum(len(item.payload) for item in items)
         if not self._exceeds(self._config.listener_queue_max, self._config.listener_bytes_max):
@@ -251,11 +230,7 @@ class TopicListener:
         if not self.closed:
             self.closed = True
             self._on_close(self)
-            self._wake_reader()
-
-    def _wake_reader(self) -> None:
-        if self._reader is not None and not self._reader.done():
-            self._reader.set_result(None)
+            self._changed.set()
 
 
 class TopicListeners:

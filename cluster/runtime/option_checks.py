@@ -101,8 +101,7 @@ def _build_architecture(options: NodeOptions) -> ArchitectureConfig:
 def _check_bind(option: str, address: str, *, public: bool) -> None:
     from cluster.runtime.network.addresses import is_loopback, parse_address, resolve_address
 
-    numeric = resolve_address(address)
-    endpoint = None if numeric is None else parse_address(numeric)
+    endpoint = parse_address(resolve_address(address) or "")
     if endpoint is None:
         raise WrongCallError(
             f"invalid {option} address {address}. Use HOST:PORT, with an address of this "

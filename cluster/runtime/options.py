@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from functools import partial
 from typing import TYPE_CHECKING, Final, get_args
 
 from msgspec import Struct
@@ -63,42 +64,39 @@ class WrongCallError(ClassifiedError[str]):
 def add_arguments(parser: ArgumentParser) -> None:
     """Add the options of a node to the parser of a command that starts one."""
     add = parser.add_argument
+    add_flag = partial(add, action="store_true")
+    add_address = partial(add, metavar="HOST:PORT", default="")
+    add_file = partial(add, metavar="FILE", default="")
+    add_number = partial(add, metavar="N", type=int)
     add("--name", required=True, help="Name of the node; must be unique in the cluster")
     add("--data", required=True, metavar="DIR", help="Data directory of the node")
-    add(
+    add_address(
         "--gossip",
         default="127.0.0.1:0",
-        metavar="HOST:PORT",
         help="Listen address for UDP and TCP traffic between nodes, such as 127.0.0.1:7400 (default: a free port on 127.0.0.1)",
     )
-    add(
+    add_address(
         "--http",
         "--window",
         dest="window",
         default="127.0.0.1:0",
-        metavar="HOST:PORT",
         help="Listen address of the HTTP API, such as 127.0.0.1:7500 (default: a free port on 127.0.0.1)",
     )
-    add(
+    add_address(
         "--advertise",
-        default="",
-        metavar="HOST:PORT",
         help="Gossip address to advertise to other nodes, for example behind NAT (default: the --gossip address)",
     )
-    add(
+    add_address(
         "--advertise-http",
         "--advertise-window",
         dest="advertise_window",
-        default="",
-        metavar="HOST:PORT",
         help="HTTP address to advertise to clients (default: derived from --http and --advertise)",
     )
-    add(
+    add_address(
         "--join",
         nargs="+",
         action="extend",
         default=[],
-        metavar="HOST:PORT",
         help="Gossip addresses of existing nodes of the cluster to join",
     )
     add(
@@ -113,18 +111,14 @@ def add_arguments(parser: ArgumentParser) -> None:
         metavar="NAME",
         help="Cluster name; must match on all nodes (default: masterless)",
     )
-    add(
+    add_number(
         "--partitions",
-        type=int,
         default=64,
-        metavar="N",
         help=f"Number of partitions, a power of two up to {PARTITIONS_MAX}; must match on all nodes and cannot be changed later (default: 64)",
     )
-    add(
+    add_number(
         "--replicas",
-        type=int,
         default=3,
-        metavar="N",
         help=f"Number of replicas of each key, from 1 to {REPLICAS_MAX} (default: 3)",
     )
     architectures = get_args(ArchitectureName)
@@ -141,69 +135,44 @@ def add_arguments(parser: ArgumentParser) -> None:
         default="",
         help="Comma-separated names of the initial members, which can vote or become master; required unless the architecture is masterless",
     )
-    add(
+    add_flag(
         "--restored",
-        action="store_true",
         help="Declare that --data was restored from a backup, so that the node catches up before it votes (majority architecture only)",
     )
-    add("--queue", type=int, default=ArchitectureConfig().queue_max, metavar="N", help=QUEUE_HELP)
-    add(
-        "--allow-faults",
-        action="store_true",
-        help="Allow clients to inject network faults with POST /fault",
-    )
-    add(
+    add_number("--queue", default=ArchitectureConfig().queue_max, help=QUEUE_HELP)
+    add_flag("--allow-faults", help="Allow clients to inject network faults with POST /fault")
+    add_flag(
         "--exit-on-eof",
         "--stdin-guard",
         dest="stdin_guard",
-        action="store_true",
         help="Exit when standard input is closed",
     )
-    add(
+    add_flag(
         "--no-leave",
         "--keep-places",
         dest="keep_places",
-        action="store_true",
         help="On SIGTERM, exit without leaving the cluster, so that the node keeps its partitions across a restart",
     )
-    add(
+    add_flag(
         "--public",
-        action="store_true",
         help="Allow listening on non-loopback addresses without authentication (insecure)",
     )
-    add(
+    add_file(
         "--secret-file",
-        metavar="FILE",
         default=os.environ.get("MASTERLESS_SECRET_FILE", ""),
         help="File with the shared secret that encrypts and authenticates traffic between nodes (default: $MASTERLESS_SECRET_FILE)",
     )
-    add(
+    add_file(
         "--token-file",
-        metavar="FILE",
         default=os.environ.get("MASTERLESS_TOKEN_FILE", ""),
         help="File with access tokens for the HTTP API, each with the scope read, write or admin (default: $MASTERLESS_TOKEN_FILE)",
     )
-    add(
-        "--tls-cert",
-        metavar="FILE",
-        default="",
-        help="Serve HTTPS with the PEM certificate chain in FILE",
-    )
-    add(
-        "--tls-key", metavar="FILE", default="", help="PEM file with the private key for --tls-cert"
-    )
-    add(
-        "--seed",
-        type=int,
-        default=None,
-        help="Random seed, for reproducible runs (default: random)",
-    )
-    add("--log", metavar="FILE", default="", help="Also write events to FILE, one per line")
-    add(
-        "--rooms",
-        metavar="FILE",
-        default="",
-        help="Python file that defines custom types of rooms (named, stateful actors)",
+    add_file("--tls-cert", help="Serve HTTPS with the PEM certificate chain in FILE")
+    add_file("--tls-key", help="PEM file with the private key for --tls-cert")
+    add("--seed", type=int, help="Random seed, for reproducible runs (default: random)")
+    add_file("--log", help="Also write events to FILE, one per line")
+    add_file(
+        "--rooms", help="Python file that defines custom types of rooms (named, stateful actors)"
     )
 
 

@@ -27,7 +27,7 @@ Updating one element rewrites the whole value, whose size is limited by `set_ele
 
 To add a type, add its name to `versions.TypeName`. In this module, add its updates to `Update`, its
 state to `State` and its entry to `TYPES`. A state without a `seen` field also needs a case in
-`typed_records._with_seen`. The wire format, the HTTP API and the command line use these definitions.
+`typed_records._with_seen_dots`. The wire format, the HTTP API and the command line use these definitions.
 """
 
 from __future__ import annotations
@@ -325,19 +325,15 @@ def _set_members_delta(
         if shared_dots and element not in touched:
             delta[element] = shared_dots
     if isinstance(update, SetAdd):
-        for element in update.elements:
-            delta[element] = (dot,)
+        delta |= dict.fromkeys(update.elements, (dot,))
     return delta, replaced
 
 
 def merge_set_members(a: Members, seen_a: SeenDots, b: Members, seen_b: SeenDots) -> Members:
     """Merge the elements of two replicas of a set, or of a set field in a map."""
-    joined: Members = {}
-    for element in sort_values([*a, *(e for e in b if e not in a)]):
-        dots = merge_dots(a.get(element, ()), seen_a, b.get(element, ()), seen_b)
-        if dots:
-            joined[element] = dots
-    return joined
+    elements = sort_values([*(a | b)])
+    joined = {e: merge_dots(a.get(e, ()), seen_a, b.get(e, ()), seen_b) for e in elements}
+    return {element: dots for element, dots in joined.items() if dots}
 
 
 def _set_size_error(members: Members, limits: DataConfig) -> str:
@@ -491,12 +487,9 @@ def _merge_fields(
     seen_b: SeenDots,
     join_stores: Callable[[dict[F, V], SeenDots, dict[F, V], SeenDots], dict[F, V]],
 ) -> dict[str, dict[F, V]]:
-    joined: dict[str, dict[F, V]] = {}
-    for name in sorted({*a, *b}):
-        store = join_stores(a.get(name, {}), seen_a, b.get(name, {}), seen_b)
-        if store:
-            joined[name] = store
-    return joined
+    names = sorted({*a, *b})
+    joined = {name: join_stores(a.get(name, {}), seen_a, b.get(name, {}), seen_b) for name in names}
+    return {name: store for name, store in joined.items() if store}
 
 
 State = Counter | AddWinsSet | FieldMap | Register | Lww

@@ -8,6 +8,7 @@ merging views is commutative, associative and idempotent.
 
 from __future__ import annotations
 
+import re
 from enum import IntEnum
 from functools import lru_cache
 from typing import Annotated, Final, NewType
@@ -27,17 +28,8 @@ NOBODY: Final = NodeId("")
 @lru_cache(maxsize=4_096)
 def natural_order(name: str) -> tuple[tuple[int, int, str], ...]:
     """Return a sort key that compares digits numerically, so that n2 sorts before n10."""
-    parts: list[tuple[int, int, str]] = []
-    digits = ""
-    for char in name + "\0":
-        if char.isdecimal():
-            digits += char
-            continue
-        if digits:
-            parts.append((0, int(digits), ""))
-            digits = ""
-        parts.append((1, 0, char))
-    return tuple(parts)
+    parts = re.findall(r"(\d+)|(\D)", name + "\0")
+    return tuple((0, int(digits), "") if digits else (1, 0, char) for digits, char in parts)
 
 
 NAME_PATTERN: Final = r"^[A-Za-z0-9_.@-]{1,64}$"

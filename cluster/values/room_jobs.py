@@ -103,12 +103,8 @@ class WorkerNotice(Struct, frozen=True, gc=False):
     message: str
 
 
-_decoder: Final = msgspec.msgpack.Decoder(JobResult)
-
-
-def decode_result(encoded: bytes) -> JobResult:
-    """Decode a result and enforce its limits. Raises one of `UNDECODABLE`."""
-    return _decoder.decode(encoded)
+decode_result: Final = msgspec.msgpack.Decoder(JobResult).decode
+"""Decodes a result and enforces its limits. Raises one of `UNDECODABLE`."""
 
 
 def failed(failure: JobFailure, detail: str) -> JobResult:

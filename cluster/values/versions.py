@@ -18,6 +18,7 @@ from __future__ import annotations
 
 from functools import lru_cache
 from hashlib import blake2b
+from operator import attrgetter
 from typing import Annotated, Final, Literal
 
 import msgspec
@@ -64,6 +65,7 @@ class Versions(Struct, frozen=True, array_like=True, gc=False):
 
 
 EMPTY = Versions({}, ())
+_dot_of: Final = attrgetter("actor", "counter")
 
 
 def _context_covers(context: Context, sibling: Sibling) -> bool:
@@ -109,18 +111,11 @@ def merge(a: Versions, b: Versions) -> Versions:
         if not a.receipts or is_one_write_later(b.receipts, a.receipts):
             return b
         return with_receipts(b, a.receipts)
-    dots_a = {(s.actor, s.counter) for s in a.siblings}
-    dots_b = {(s.actor, s.counter) for s in b.siblings}
-    kept = [
-        s for s in a.siblings if (s.actor, s.counter) in dots_b or not _context_covers(b.context, s)
-    ]
-    kept += [
-        s
-        for s in b.siblings
-        if (s.actor, s.counter) not in dots_a and not _context_covers(a.context, s)
-    ]
+    dots_a, dots_b = set(map(_dot_of, a.siblings)), set(map(_dot_of, b.siblings))
+    kept = [s for s in a.siblings if _dot_of(s) in dots_b or not _context_covers(b.context, s)]
+    kept += [s for s in b.siblings if not (_dot_of(s) in dots_a or _context_covers(a.context, s))]
     if len(kept) > 1:
-        kept.sort(key=lambda s: (s.actor, s.counter))
+        kept.sort(key=_dot_of)
     merged = Versions(join_contexts(a.context, b.context), tuple(kept))
     if not a.receipts and not b.receipts:
         return merged
@@ -203,7 +198,7 @@ def put(
     kept = [s for s in stored.siblings if not _context_covers(context, s)]
     kept.append(Sibling(actor, counter, value, content_type, written_at))
     if len(kept) > 1:
-        kept.sort(key=lambda s: (s.actor, s.counter))
+        kept.sort(key=_dot_of)
     joined = join_contexts(stored.context, context)
     joined[actor] = counter
     if len(kept) == 1 or not stored.receipts:
@@ -221,7 +216,7 @@ def live_siblings(versions: Versions) -> tuple[Sibling, ...]:
     values = {
         (s.value, s.content_type): s for s in reversed(versions.siblings) if s.value is not None
     }
-    return tuple(sorted(values.values(), key=lambda s: (s.actor, s.counter)))
+    return tuple(sorted(values.values(), key=_dot_of))
 
 
 def has_value(versions: Versions) -> bool:

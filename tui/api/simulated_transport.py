@@ -56,18 +56,15 @@ class SimulatedTransport(Transport):
 
     def send(self, address: str, request: Request) -> HttpReply:
         with SIMULATION_LOCK:
-            return self._respond(address, request)
-
-    def _respond(self, address: str, request: Request) -> HttpReply:
-        name = address.rpartition(":")[0]
-        if not self._world.takes(name):
-            raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
-        node = _SimulatedNode(self._gate, name, self._run_until, self._timeout_s)
-        coroutine = serve(cast("ServedNode", node), request)
-        try:
-            coroutine.send(None)
-        except StopIteration as end:
-            return end.value
+            name = address.rpartition(":")[0]
+            if not self._world.takes(name):
+                raise TransportError(name, "refused", ConnectionRefusedError(), sent=False)
+            node = _SimulatedNode(self._gate, name, self._run_until, self._timeout_s)
+            coroutine = serve(cast("ServedNode", node), request)
+            try:
+                coroutine.send(None)
+            except StopIteration as end:
+                return end.value
         raise AssertionError(
             "a request handler awaited an operation that the simulator does not support"
         )

@@ -88,8 +88,6 @@ def stray_pod_findings(names: Iterable[str]) -> tuple[Finding, ...]:
     if not pods:
         return ()
     subject = f"Pod {pods[0]} is" if len(pods) == 1 else f"Pods {joined(pods)} are"
-    impact, step = (
-        f"{subject} running but not in the cluster",
-        "check the log, or narrow the selector",
-    )
+    impact = f"{subject} running but not in the cluster"
+    step = "check the log, or narrow the selector"
     return (Finding("member-away", impact, next_step=step, subcode="pod-not-member"),)

@@ -80,10 +80,9 @@ class KubernetesTunnel(Tunnel):
         return ["kubectl", *context, f"--namespace={self.selection.namespace}", *arguments]
 
     async def _establish(self) -> None:
-        self._spawn(self._follow_pods())
-        if (
-            self._context is None
-        ):  # The user might switch to another cluster while this one is open.
+        self._tasks.spawn(self._follow_pods())
+        # The user might switch to another cluster while this one is open.
+        if self._context is None:
             command = ["kubectl", "config", "current-context"]
             async with run_program(command, lambda _line: None) as kubectl:
                 await kubectl.exited.wait()
@@ -134,7 +133,7 @@ class KubernetesTunnel(Tunnel):
     async def _dial(self, target: HostPort) -> socket.socket:
         pod = self.pod_at(target.host)
         if not (pod and pod.is_running) and monotonic() - self._listed_at > RETRY_S:
-            self._spawn(self._check())  # The pod might be new. The caller tries again.
+            self._tasks.spawn(self._check())  # The pod might be new. The caller tries again.
         if pod is None:
             raise OSError(-1, f"no pod that matches {self.selection.selector} has this address")
         if not pod.is_running:
@@ -144,7 +143,7 @@ class KubernetesTunnel(Tunnel):
             raise RouteError(f"more than {FORWARDS_MAX} ports would be forwarded")
         forward = self._forwards.setdefault(key, _Forward())
         if forward.task is None or forward.task.done():
-            forward.task = self._spawn(self._keep_forward(forward, pod, target))
+            forward.task = self._tasks.spawn(self._keep_forward(forward, pod, target))
         if not forward.decided.is_set():
             self._starting.setdefault(forward, monotonic())
             await forward.decided.wait()

@@ -84,7 +84,7 @@ class SshTunnel(SocksTunnel):
             if self._session is not None:
                 self._session.cancel()
             self._log, self._proxy = log, HostPort("127.0.0.1", port)
-            self._session = self._spawn(self._supervise(ssh, stack.pop_all()))
+            self._session = self._tasks.spawn(self._supervise(ssh, stack.pop_all()))
 
     async def _supervise(self, ssh: Program, cleanup: AsyncExitStack) -> None:
         async with cleanup:

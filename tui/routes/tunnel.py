@@ -20,6 +20,7 @@ from time import monotonic
 from typing import Any, Final, NamedTuple, TypeVar
 
 from cluster.client.connections import open_direct_socket
+from cluster.runtime.tasks import TaskSet
 from tui.routes.options import AddressMap, HostPort
 
 T = TypeVar("T")
@@ -69,7 +70,7 @@ class Tunnel:
         self._interrupted_at = -inf
         self._loop = asyncio.new_event_loop()
         self._thread = Thread(target=self._loop.run_forever, name="route", daemon=True)
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = TaskSet()
         self._checking: asyncio.Task[None] | None = None
 
     # --- Methods that a subclass provides ----------------------------------------------------------
@@ -122,12 +123,6 @@ class Tunnel:
     def _submit(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         return asyncio.run_coroutine_threadsafe(coroutine, self._loop)
 
-    def _spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
-        task = asyncio.create_task(coroutine)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
-        return task
-
     async def _establish_within(self, timeout_s: float | None) -> None:
         try:
             await asyncio.wait_for(self._establish(), timeout_s)
@@ -161,7 +156,7 @@ class Tunnel:
     async def _check(self) -> None:
         if self.failure is None:
             if self._checking is None or self._checking.done():
-                self._checking = self._spawn(self._guard(self._probe()))
+                self._checking = self._tasks.spawn(self._guard(self._probe()))
             await asyncio.shield(self._checking)
 
     async def _guard(self, step: Coroutine[Any, Any, None]) -> None:
@@ -173,7 +168,7 @@ class Tunnel:
     def _fail(self, error: RouteError) -> None:
         if self.failure is None:
             self.failure = error
-            self._spawn(self._recover())
+            self._tasks.spawn(self._recover())
 
     async def _recover(self) -> None:
         restored = asyncio.Event()
@@ -191,7 +186,7 @@ class Tunnel:
         attempts: list[asyncio.Task[None]] = []
         while not restored.is_set():
             attempts = [task for task in attempts if not task.done()]
-            attempts.append(self._spawn(attempt()))
+            attempts.append(self._tasks.spawn(attempt()))
             with suppress(TimeoutError):
                 await asyncio.wait_for(restored.wait(), RESTORE_EVERY_S)
         for task in attempts:

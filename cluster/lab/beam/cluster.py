@@ -155,14 +155,8 @@ class BeamLab(Lab):
         and output are pipes.
         """
         name = NodeId(f"client{len(self._helpers)}@{self.beam.host}")
-        command = [
-            "elixir",
-            "--erl",
-            f"-nocookie {self._erl_flags()} -hidden",
-            *_RUN,
-            "--no-start",
-            script,
-        ]
+        flags = f"-nocookie {self._erl_flags()} -hidden"
+        command = ["elixir", "--erl", flags, *_RUN, "--no-start", script]
         variables = self._node_variables(name, self.observer_port)
         self._helpers.append(await self._spawn(command, variables, PIPE, PIPE, DEVNULL))
         return self._helpers[-1]

@@ -25,6 +25,7 @@ from cluster.lab.lab_facts import LabFactEmitter
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import LabNodes
 from cluster.lab.undo import UndoStack
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NodeId
 
 REGISTER, LOOK_UP, LIST_NAMES = b"x", b"z", b"n"
@@ -52,7 +53,7 @@ class BeamNetwork(LabLinks):
         self._creations = count(4)  # Lower numbers belong to an older protocol.
         self._ports: dict[object, int] = {}
         self._servers: list[asyncio.Server] = []
-        self._connections: set[asyncio.Task[None]] = set()
+        self._connections = TaskSet()
         self._faults_changed = asyncio.Condition()
 
     @property
@@ -71,9 +72,7 @@ class BeamNetwork(LabLinks):
     async def close(self) -> None:
         for server in self._servers:
             server.close()
-        for task in self._connections:
-            task.cancel()
-        await asyncio.gather(*self._connections, return_exceptions=True)
+        await cancel_and_wait(*self._connections)
 
     async def sync_faults(self, *, require_all: bool = False) -> None:
         """Release the traffic of the links that are no longer cut."""
@@ -99,9 +98,7 @@ class BeamNetwork(LabLinks):
                 await handle(reader, writer)
 
         def accept(reader: StreamReader, writer: StreamWriter) -> None:
-            task = asyncio.create_task(serve(reader, writer))
-            self._connections.add(task)
-            task.add_done_callback(self._connections.discard)
+            self._connections.spawn(serve(reader, writer))
 
         if key not in self._ports:
             server = await asyncio.start_server(accept, LOOPBACK, 0)
@@ -198,6 +195,4 @@ async def _first_of(*awaitables: Awaitable[object]) -> None:
     try:
         await asyncio.wait(futures, return_when=asyncio.FIRST_COMPLETED)
     finally:
-        for future in futures:
-            future.cancel()
-        await asyncio.gather(*futures, return_exceptions=True)
+        await cancel_and_wait(*futures)

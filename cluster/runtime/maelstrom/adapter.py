@@ -269,7 +269,7 @@ class MaelstromAdapter:
             case "topology":
                 if self._follow_topology:
                     links = (body.topology or {}).get(self._name, ())
-                    host.submit(LinksCommand(tuple(map(NodeId, links))), _ignore, self._now)
+                    host.submit(LinksCommand(tuple(map(NodeId, links))), lambda _: None, self._now)
                 self._reply(message, {})
             case "broadcast" | "read" | "add":
                 request = self._translate_request(body)
@@ -365,7 +365,3 @@ def _decode_value(versions: Versions, workload: Workload) -> object:
         elements = cast("list[object]", typed_value[1]) if typed_value else []
         return [element_to_json(element) for element in elements]
     return typed_value[1] if typed_value else 0
-
-
-def _ignore(_response: Response) -> None:
-    """Discard the response to a request whose result is not needed."""

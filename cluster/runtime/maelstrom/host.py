@@ -45,7 +45,7 @@ from cluster.messages import (
 )
 from cluster.node import Node
 from cluster.values.members import Address, NodeId
-from cluster.values.versions import Record, merkle_leaf_range, scan_position
+from cluster.values.versions import Record, merkle_leaf_range, scan_position, total_value_bytes
 
 
 class MemoryRecords:
@@ -91,19 +91,14 @@ class MemoryRecords:
         records = self._records.get(partition, {})
         first, end = merkle_leaf_range(leaf, leaves)
         begin = max(first, scan_position(after)) if after else first
-        order = sorted(
-            (key_position, key)
-            for key in records
-            if begin < (key_position := scan_position(key)) < end
-        )
+        keys = [key for key in records if begin < scan_position(key) < end]
         page: list[tuple[bytes, Record]] = []
         size = 0
-        for _, key in order:
+        for key in sorted(keys, key=scan_position):
             if page and size >= bytes_max:
                 break
-            record = records[key]
-            page.append((key, record))
-            size += len(key) + sum(len(s.value or b"") for s in record.versions.siblings)
+            page.append((key, records[key]))
+            size += len(key) + total_value_bytes(records[key].versions)
         return page
 
     def keys(self, partition: int) -> int:

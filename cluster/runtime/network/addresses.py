@@ -150,8 +150,7 @@ def bind_listener(address: str) -> socket.socket:
 
 
 def _endpoint_to_bind(address: str, example_port: int) -> tuple[str, int]:
-    numeric = resolve_address(address)
-    endpoint = None if numeric is None else parse_address(numeric)
+    endpoint = parse_address(resolve_address(address) or "")
     if endpoint is None:
         raise BindError(
             f"{address} is not a valid address. Use HOST:PORT, for example 127.0.0.1:{example_port}.",

@@ -20,7 +20,7 @@ from msgspec import Struct
 from cluster.values.faults import DELAY_MS_MAX, Direction, FaultKind
 from cluster.values.members import Address, NodeId
 
-_Number = TypeVar("_Number", int, float)
+_Rule = TypeVar("_Rule")
 
 EVERYONE: Final = NodeId("")
 """Key of the default rule, which applies to peers that have no rule of their own."""
@@ -138,11 +138,7 @@ class TransportFaults:
 
     def is_cut(self, name: NodeId, address: Address, direction: Literal["in", "out"]) -> bool:
         """Return whether traffic in this direction is dropped for this peer."""
-        for peer in (name, address, EVERYONE):
-            cut = self._cut.get(peer)
-            if cut is not None:
-                return cut in ("both", direction)
-        return False
+        return _rule_for_peer(self._cut, name, address) in ("both", direction)
 
     def is_cut_either_way(self, name: NodeId, address: Address) -> bool:
         """Return whether either direction is cut, which makes a TCP handshake impossible."""
@@ -150,21 +146,21 @@ class TransportFaults:
 
     def should_drop_datagram(self, name: NodeId, address: Address) -> bool:
         """Decide at random whether to drop one datagram."""
-        fraction = self._lookup_peer_setting(self._loss, name, address, 0.0)
+        fraction = _rule_for_peer(self._loss, name, address) or 0.0
         return fraction > 0 and self._rng.random() < fraction
 
     def has_loss_or_delay(self, name: NodeId, address: Address) -> bool:
         """Return whether injected loss or delay can hold back traffic to this peer."""
-        lossy = self._lookup_peer_setting(self._loss, name, address, 0.0) > 0
-        return lossy or self._lookup_peer_setting(self._delay_us, name, address, 0) > 0
+        lossy = _rule_for_peer(self._loss, name, address)
+        return bool(lossy or _rule_for_peer(self._delay_us, name, address))
 
     def delay_for_packet_us(self, name: NodeId, address: Address, *, stream: bool) -> int:
         """Return the injected delay for one packet in microseconds, including any TCP
         retransmissions.
         """
-        delay_us = self._lookup_peer_setting(self._delay_us, name, address, 0)
+        delay_us = _rule_for_peer(self._delay_us, name, address) or 0
         if stream:
-            fraction = self._lookup_peer_setting(self._loss, name, address, 0.0)
+            fraction = _rule_for_peer(self._loss, name, address) or 0.0
             timeout = RETRANSMIT_US
             for _ in range(RETRANSMITS_MAX):
                 if fraction <= 0 or self._rng.random() >= fraction:
@@ -173,13 +169,9 @@ class TransportFaults:
                 timeout *= 2
         return delay_us
 
-    def _lookup_peer_setting(
-        self, table: dict[str, _Number], name: str, address: str, default: _Number
-    ) -> _Number:
-        for peer in (name, address, EVERYONE):
-            if peer in table:
-                return table[peer]
-        return default
+
+def _rule_for_peer(rules: dict[str, _Rule], name: NodeId, address: Address) -> _Rule | None:
+    return rules.get(name, rules.get(address, rules.get(EVERYONE)))
 
 
 def _peer_label(peer: str) -> str:

@@ -8,13 +8,14 @@ On an encrypted connection, the handshake ends with a `Hello` in each direction,
 the names of both nodes. A packet is then sent only if it is meant for the node at the other end.
 
 A node also dials every probed peer that sends datagrams but has no connection, so that
-`Reachability` detects a blocked TCP port before a client's request fails.
+`ReachabilityDetector` detects a blocked TCP port before a client's request fails.
 """
 
 from __future__ import annotations
 
 import asyncio
 import errno
+from functools import partial
 from typing import TYPE_CHECKING, Final, Literal, Protocol
 from weakref import WeakSet
 
@@ -45,6 +46,7 @@ from cluster.runtime.network.receivers import (
 from cluster.runtime.network.sent_bytes import SentByteCounters
 from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
+from cluster.runtime.tasks import TaskSet, cancel_and_wait
 from cluster.values.members import NOBODY, Address, NodeId
 from cluster.wire import (
     MalformedMessageError,
@@ -127,13 +129,14 @@ class PeerLinks:
         yet.
         """
         self._clients: WeakSet[FramedStream] = WeakSet()
-        self._dials: set[asyncio.Task[None]] = set()
+        self._dials = TaskSet()
         self._closing = False
-        self._dialler = Dialler(self._new_outgoing_stream, self._encode_hello_frame, faults)
+        self.sent_bytes = SentByteCounters()
+        new_outgoing_stream = partial(FramedStream, self, None, keyring, self.sent_bytes)
+        self._dialler = Dialler(new_outgoing_stream, self._encode_hello_frame, faults)
         self._monitor = LinkMonitor(
             self._peer_by_stream, self._encode_hello_frame, faults, self._reachability
         )
-        self.sent_bytes = SentByteCounters()
         self.http_address = ""
         """The address to suggest to HTTP clients. Empty if it is unknown."""
 
@@ -214,9 +217,7 @@ class PeerLinks:
         """Flush and close all connections, without reporting them as lost."""
         self._closing = True
         self._monitor.stop()
-        for dial in self._dials:
-            dial.cancel()
-        await asyncio.gather(*self._dials, return_exceptions=True)
+        await cancel_and_wait(*self._dials)
         for stream in (*self._peer_by_stream, *self._clients):
             stream.close()
 
@@ -235,16 +236,11 @@ class PeerLinks:
         peer = self._peers[address] = PeerLink(address, self._own_address)
         return peer
 
-    def _new_outgoing_stream(self) -> FramedStream:
-        return FramedStream(self, None, self._keyring, self.sent_bytes)
-
     def _dial(self, peer: PeerLink, *, check_only: bool = False) -> None:
         if self._closing:
             return
         peer.dialling = True
-        task = asyncio.get_running_loop().create_task(self._run_dial(peer, check_only=check_only))
-        self._dials.add(task)
-        task.add_done_callback(self._dials.discard)
+        self._dials.spawn(self._run_dial(peer, check_only=check_only))
 
     async def _run_dial(self, peer: PeerLink, *, check_only: bool) -> None:
         """Wait for the backoff delay, connect to the peer, and handle the result."""
@@ -413,10 +409,9 @@ class PeerLinks:
                 stream.reject("unknown", "did not identify itself as a node or a client")
 
     def _accept_peer(self, stream: FramedStream, name: NodeId, hello: Hello) -> None:
-        address = hello.address
-        peer = None if address == self._own_address else self._peers.get(address)
-        if peer is None and address != self._own_address:
-            peer = self._new_peer_link(address)
+        peer = None
+        if hello.address != self._own_address:
+            peer = self._peers.get(hello.address) or self._new_peer_link(hello.address)
         if peer is None:
             stream.abort()
             return

@@ -90,7 +90,7 @@ class LinkMonitor:
         )
 
     def _record_traffic(self, stream: FramedStream, peer: PeerLink, now: int) -> None:
-        """Report a connection's traffic since the last check to the `Reachability` detector."""
+        """Report a connection's traffic since the last check to the `ReachabilityDetector`."""
         if peer.heard:
             peer.heard = False
             self._reachability.record_tcp_received(peer.name, now)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
-from contextlib import suppress
+from concurrent.futures import Future
 from threading import Thread
 from typing import Final
 
@@ -115,11 +115,10 @@ def advertised_names(
     with the same host as the gossip address. This doesn't apply if `advertise_http` is set or the
     API listens on loopback.
     """
-    _, gossip_port = split_host_port(gossip) or ("", 0)
+    bound_host, gossip_port = split_host_port(gossip) or ("", 0)
     http_host, http_port = split_host_port(http_address) or ("", 0)
     advertised = _with_port(advertise, gossip_port) if advertise else gossip
     host, _ = split_host_port(advertised) or ("", 0)
-    bound_host, _ = split_host_port(gossip) or ("", 0)
     exposed, ipv4 = not is_loopback(bound_host), ":" not in bound_host
     if advertise_http:
         return Names(advertised, _with_port(advertise_http, http_port), seeds, exposed, ipv4)
@@ -141,28 +140,17 @@ async def _resolve_in_thread(
     A lookup can block for many seconds while DNS is down. asyncio's executor would wait for it at
     exit and delay the shutdown.
     """
-    loop = asyncio.get_running_loop()
-    future: asyncio.Future[NamesChanged | None] = loop.create_future()
-
-    def set_future_result(resolved: NamesChanged | None, error: Exception | None) -> None:
-        if future.done():
-            return
-        if error is None:
-            future.set_result(resolved)
-        else:
-            future.set_exception(error)
+    future: Future[NamesChanged | None] = Future()
+    future.set_running_or_notify_cancel()  # A lookup can't be cancelled.
 
     def resolve() -> None:
-        resolved, error = None, None
         try:
-            resolved = names.resolve(known)
-        except Exception as raised:
-            error = raised
-        with suppress(RuntimeError):  # The event loop is closed.
-            loop.call_soon_threadsafe(set_future_result, resolved, error)
+            future.set_result(names.resolve(known))
+        except Exception as error:
+            future.set_exception(error)
 
     Thread(target=resolve, name="names", daemon=True).start()
-    return await future
+    return await asyncio.wrap_future(future)
 
 
 async def resolve_own_addresses(names: Names, warn: Callable[[str], None]) -> NamesChanged:

@@ -42,20 +42,14 @@ def extend_truncated_file(path: Path, env: lmdb.Environment) -> None:
         os.truncate(file, last_page_at + page_bytes)
 
 
-def _corruption_message(path: Path) -> str:
-    return (
-        f"{path / 'data.mdb'} is damaged. Move the file away and restart the node. The "
-        "other nodes will restore its data."
-    )
-
-
 def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     """Convert an LMDB exception to a `StoreError`. LMDB provides the errno only in the message
     text.
     """
     text = str(error)
     if isinstance(error, lmdb.CorruptedError | lmdb.PageNotFoundError | lmdb.InvalidError):
-        return StoreError(_corruption_message(path), kind="store-damaged")
+        advice = "Move the file away and restart the node. The other nodes will restore its data."
+        return StoreError(f"{path / 'data.mdb'} is damaged. {advice}", kind="store-damaged")
     for number in (errno.ENOSPC, errno.EACCES, errno.EROFS):
         if os.strerror(number) in text:
             return classify_os_error(path, OSError(number, text))

@@ -91,9 +91,9 @@ def lock_directory(path: Path) -> int:
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, str(os.getpid()).encode(), 0)
     except BlockingIOError:
-        owner = os.pread(descriptor, 20, 0).decode(errors="replace") or "unknown"
+        message = _in_use_message(path, descriptor)
         os.close(descriptor)
-        raise StoreError(_in_use_message(path, owner), kind="directory-in-use") from None
+        raise StoreError(message, kind="directory-in-use") from None
     except OSError as error:
         os.close(descriptor)
         raise classify_os_error(path, error) from None
@@ -132,15 +132,14 @@ def describe_lock_conflict(path: Path) -> str:
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
-        return _in_use_message(
-            path, os.pread(descriptor, 20, 0).decode(errors="replace") or "unknown"
-        )
+        return _in_use_message(path, descriptor)
     finally:
         os.close(descriptor)
     return ""
 
 
-def _in_use_message(path: Path, owner_pid: str) -> str:
+def _in_use_message(path: Path, lock_fd: int) -> str:
+    owner_pid = os.pread(lock_fd, 20, 0).decode(errors="replace") or "unknown"
     alternative = "give this node its own name and --data directory"
     return f"{path} is in use by process {owner_pid}. Stop that node first, or {alternative}."
 

@@ -123,7 +123,7 @@ class Store:
             os.close(self._lock)
             raise
         self.epoch = self.identity.epoch
-        self._health = DiskHealth(path, self._call_in_loop)
+        self.health = DiskHealth(path, self._call_in_loop)
         self._commits = 0
         self.synced_commits = 0
         """The value of `commit_count` after the latest durable commit, or 0 before the first. The commit thread sets it."""
@@ -205,15 +205,7 @@ class Store:
 
     @property
     def last_error(self) -> str:
-        return self._health.last_error
-
-    @property
-    def is_full(self) -> bool:
-        return self._health.is_full
-
-    @property
-    def error_cause(self) -> str:
-        return self._health.last_error_cause
+        return self.health.last_error
 
     def close(self) -> None:
         """Commit the queued writes, close the database and unlock the data directory."""
@@ -317,7 +309,7 @@ class Store:
         self._close_reader()
         self._committing = None
         self.bytes_written += batch.written
-        self._health.record_commit_success(batch.written)
+        self.health.record_commit_success(batch.written)
         if self._later is not None and len(batch.tokens) >= COMMIT_DELAY_WRITES_MIN:
             self._commit_scheduled = True
             self._later(min(COMMIT_DELAY_FACTOR * batch.took_s, COMMIT_DELAY_MAX_S), self._commit)
@@ -327,7 +319,7 @@ class Store:
             self._persisted(batch.tokens[-1])
 
     def _on_commit_failed(self, batch: WriteBatch, reason: str) -> None:
-        self._health.record_commit_failure(batch.written, reason)
+        self.health.record_commit_failure(batch.written, reason)
         failed_batches = (batch, self._queued)
         self._queued = WriteBatch()
         self._committing = None
@@ -364,7 +356,7 @@ class Store:
                     self._call_in_loop(self._on_commit_failed, batch, str(error))
             except (lmdb.Error, OSError) as error:
                 self._call_in_loop(
-                    self._on_commit_failed, batch, self._health.describe_commit_error(error)
+                    self._on_commit_failed, batch, self.health.describe_commit_error(error)
                 )
             else:
                 batch.took_s = time.thread_time() - started
@@ -386,15 +378,13 @@ class Store:
         }
         meta: Table = {key: None if v is None else add_checksum(v) for key, v in batch.meta.items()}
         tables = ((self._records, records), (self._hints, batch.hints), (self._meta, meta))
-        if error_message := self._health.missing_file_error():
+        if error_message := self.health.missing_file_error():
             raise OSError(error_message)
         if not any(table for _, table in tables):
             return
         batch.written = 0
         with self._env.begin(write=True) as txn:
             for database, table in tables:
-                if not table:
-                    continue
                 puts = [(k, v) for k, v in table.items() if v is not None]
                 if puts:
                     batch.written += sum(len(key) + len(value) for key, value in puts)

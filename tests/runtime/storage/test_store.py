@@ -291,7 +291,7 @@ async def test_disk_stays_full_until_it_has_space_even_if_small_writes_succeed(
     assert disk.store.last_error == disk.refused[0][1]
     assert disk.path.name in disk.store.last_error
     assert "Input/output error" not in disk.store.last_error
-    assert disk.store.error_cause == "the disk is full"
+    assert disk.store.health.last_error_cause == "the disk is full"
     space[0] = True
     assert disk.store.last_error == ""
 
@@ -305,7 +305,7 @@ async def test_writes_are_rejected_while_the_directory_is_missing(
     away = disk.path.with_name("away")
     disk.path.rename(away)
     assert str(disk.path) in disk.store.last_error
-    assert disk.store.error_cause == "the data directory is gone"
+    assert disk.store.health.last_error_cause == "the data directory is gone"
     disk.store.persist(2, (put(b"k", b"new"),))
     await soon(lambda: disk.refused)
     assert disk.refused == [(2, disk.store.last_error)]
@@ -330,7 +330,7 @@ async def test_failed_disk_is_probed_again_without_new_writes(
         disk.store.persist(2, (put(b"big", b"x" * 900_000),))
         await soon(lambda: disk.refused)
         assert not can_file_grow(disk.path / "data.mdb", 900_000)
-        assert disk.store.last_error.endswith(f": {disk.store.error_cause}")
+        assert disk.store.last_error.endswith(f": {disk.store.health.last_error_cause}")
     monkeypatch.setattr("cluster.runtime.storage.health.PROBE_US", -1)
     await soon(lambda: not disk.store.last_error)
     await soon(lambda: not (disk.path / "probe").exists())

@@ -19,7 +19,7 @@ def test_tasks_end_while_a_program_is_starting(loop_turns) -> None:
             await program.exited.wait()
 
     async def start_and_cancel() -> bool:
-        task = tunnel._spawn(run_forever())
+        task = tunnel._tasks.spawn(run_forever())
         for _ in range(loop_turns):
             await asyncio.sleep(0)
         async with asyncio.timeout(30):
