@@ -26,6 +26,7 @@ RIGHTS: Final[tuple[Right, ...]] = get_args(Right)
 """The scopes in ascending order. Each scope includes the preceding ones."""
 SCOPE_NAMES: Final = ("read", "write", "admin")
 """The standard name of each scope in `RIGHTS`."""
+ScopeIndex = int
 TOKEN_CHARACTERS_MIN: Final = 16
 RECHECK_S: Final = 0.5
 """Seconds between two checks of the token file while a feed is open."""
@@ -45,7 +46,7 @@ class Tokens:
         """The task of each open feed, with the request that opened it and the scope that it needs."""
         self._recheck: asyncio.TimerHandle | None = None
 
-    def _read_token_file(self) -> list[tuple[bytes, int]]:
+    def _read_token_file(self) -> list[tuple[bytes, ScopeIndex]]:
         """Return each token with the index of its scope in `RIGHTS`."""
         tokens: list[tuple[bytes, int]] = []
         for line in self._file.lines():

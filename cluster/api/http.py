@@ -23,8 +23,9 @@ from cluster.effects import Response
 from cluster.facts import Fact
 from cluster.inputs import Request
 from cluster.messages import BroadcastItem, Refusal
-from cluster.values.faults import Direction, FaultKind
-from cluster.values.members import NodeId
+from cluster.values.faults import ActiveFaultDescriptions, Direction, FaultKind
+from cluster.values.members import EpochAndSeq, NodeId
+from cluster.values.snapshot import DroppedMessageCount
 
 JSON: Final = "application/json"
 RAW: Final = "application/octet-stream"
@@ -179,7 +180,7 @@ class FactReader(Protocol):
 class TopicReader(Protocol):
     """A subscription to a topic."""
 
-    async def read(self) -> tuple[int, list[BroadcastItem]]:
+    async def read(self) -> tuple[DroppedMessageCount, list[BroadcastItem]]:
         """Wait for new messages. Return the number of messages dropped since the last read, and the
         list of new messages. The list is empty if the node has stopped.
         """
@@ -211,7 +212,7 @@ class ServedNode(Protocol):
         """
         ...
 
-    def observe(self, since: tuple[int, int] | None, /) -> FactReader:
+    def observe(self, since: EpochAndSeq | None, /) -> FactReader:
         """Return a reader for the events that the node reports. `since` is the (epoch, seq) of the
         last event that the caller has received. If `since` is None, the reader starts with a
         snapshot of the current state.
@@ -235,7 +236,7 @@ class ServedNode(Protocol):
         direction: Direction,
         fraction: float,
         delay_ms: int,
-    ) -> tuple[str, ...]:
+    ) -> ActiveFaultDescriptions:
         """Inject or heal a fault in the node's transport, and return the active faults. Raise
         ValueError if the arguments are invalid.
         """

@@ -23,7 +23,8 @@ if TYPE_CHECKING:
     from ssl import SSLContext
 
     from cluster.facts import Fact, SnapshotTaken
-    from cluster.values.members import Address
+    from cluster.values.faults import ActiveFaultDescriptions
+    from cluster.values.members import Address, EpochAndSeq
 
 # --- credentials ----------------------------------------------------------------------------------
 
@@ -154,7 +155,7 @@ class NodeRequests:
         """
         await self._post_json("/command", {"command": "transfer", "partition": partition, "do": do})
 
-    async def fault(self, kind: str, **fields: object) -> tuple[str, ...]:
+    async def fault(self, kind: str, **fields: object) -> ActiveFaultDescriptions:
         """Inject or heal a fault in the node's transport, and return the active faults."""
         reply = await self._post_json("/fault", {"kind": kind, **fields})
         return tuple(reply.json()["in_force"])
@@ -218,7 +219,7 @@ class HttpApiClient(NodeRequests):
         except TransportError as error:
             raise _no_response_error(self._address, error.cause) from None
 
-    async def facts(self, since: tuple[int, int] | None = None) -> AsyncGenerator[list[Fact]]:
+    async def facts(self, since: EpochAndSeq | None = None) -> AsyncGenerator[list[Fact]]:
         """Yield batches of the node's events as they occur. To resume a stream, pass the (epoch,
         seq) of the last received event as `since`. Otherwise, the stream starts with a snapshot.
         """

@@ -35,7 +35,7 @@ from cluster.inputs import (
 )
 from cluster.undecodable import UNDECODABLE, describe_validation_error
 from cluster.values.faults import DELAY_MS_MAX, FAULTS, FaultKind
-from cluster.values.members import Address, NodeId
+from cluster.values.members import Address, EpochAndSeq, NodeId
 
 RESOLVE_S: Final = 2.0
 MESSAGE_PACK: Final = "application/msgpack"
@@ -213,7 +213,7 @@ class FactWebSockets:
             )
         return Upgrade(partial(self._stream_to_observer, since=since))
 
-    async def _stream_to_observer(self, send: Send, since: tuple[int, int] | None) -> None:
+    async def _stream_to_observer(self, send: Send, since: EpochAndSeq | None) -> None:
         if self._count >= OBSERVERS_MAX:
             # Concurrent connections reached the limit. A retry gets the error from `connect`.
             return
@@ -233,7 +233,7 @@ async def _send_next_batch(send: Send, facts: FactReader) -> bool:
     return bool(batch)
 
 
-def _parse_since_cursor(text: str) -> tuple[int, int] | None:
+def _parse_since_cursor(text: str) -> EpochAndSeq | None:
     if not text:
         return None
     epoch, dot, seq = text.partition(".")

@@ -385,7 +385,7 @@ class HttpApi:
                 f"the node has more than {CONNECTIONS_MAX} HTTP connections. Try again later",
             )
         self._check_host_and_origin(request)
-        route, rest = self._route(request.path)
+        route, parameter = self._route(request.path)
         tokens = None if route.right == "none" else self._tokens
         scope: Right = "read" if request.method in ("GET", "HEAD") else "write"
         if route.right == "hurt":
@@ -393,7 +393,7 @@ class HttpApi:
         if tokens is not None:
             tokens.check(request, scope)
         try:
-            argument = route.argument(self._context.node, rest)
+            argument = route.argument(self._context.node, parameter)
             return await route.handler(request.method)(self._context, argument, request)
         except Upgrade as upgrade:
             if tokens is not None:
@@ -407,9 +407,9 @@ class HttpApi:
         if path in self._exact:
             return self._exact[path], ""
         for before, after, route in self._parameterized:
-            rest = path[len(before) :]
-            if path.startswith(before) and rest.endswith(after):
-                return route, rest.removesuffix(after)
+            parameter = path[len(before) :]
+            if path.startswith(before) and parameter.endswith(after):
+                return route, parameter.removesuffix(after)
         *paths, last = (route.path for route in ROUTES)
         raise HttpError(
             404, "no such path", f"unknown path. The valid paths are {', '.join(paths)} and {last}"

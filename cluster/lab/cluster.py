@@ -45,7 +45,7 @@ from cluster.lab.directory import (
     write_members,
 )
 from cluster.lab.fork_server import ForkServer
-from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import (
     ANY_PORT,
@@ -290,7 +290,7 @@ class Lab:
 
     # --- actions ---------------------------------------------------------------------------------
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command from `cluster.values.faults`, and return a status message.
 
         `pause` and `isolate` toggle their fault. `lose` takes a percentage instead of a node, and
@@ -340,13 +340,13 @@ class Lab:
             case _:
                 return order in ("start", "resume", "heal", "reconnect", "undo")
 
-    async def kill(self, name: NodeId) -> str:
+    async def kill(self, name: NodeId) -> OutcomeMessage:
         """Kill a node with SIGKILL, and return a status message."""
         message = await self._kill(name)
         self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
         return message
 
-    async def wipe(self, name: NodeId) -> str:
+    async def wipe(self, name: NodeId) -> OutcomeMessage:
         """Kill a node with SIGKILL and delete its data directory. Return a status message."""
         await self._kill(name)
         node = self.nodes.get(name)
@@ -360,7 +360,7 @@ class Lab:
         self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
         return f"{name} was killed and its data was deleted."
 
-    async def restart(self, name: NodeId) -> str:
+    async def restart(self, name: NodeId) -> OutcomeMessage:
         """Restart a node with the same name and data directory, and return a status message.
 
         The node gets new ports only if another process has taken its old ones.
@@ -369,7 +369,7 @@ class Lab:
         self._push_undo(f"kill {name} again", name, self._kill, expected_running=True)
         return message
 
-    async def pause(self, name: NodeId) -> str:
+    async def pause(self, name: NodeId) -> OutcomeMessage:
         """Suspend a node with SIGSTOP, and return a status message."""
         message = await self._pause(name)
         self._undo_stack.push(
@@ -377,13 +377,13 @@ class Lab:
         )
         return message
 
-    async def resume(self, name: NodeId) -> str:
+    async def resume(self, name: NodeId) -> OutcomeMessage:
         """Resume a paused node with SIGCONT, and return a status message."""
         message = await self._resume(name)
         self._push_undo(f"pause {name} again", name, self._pause, expected_running=True)
         return message
 
-    async def add(self) -> str:
+    async def add(self) -> OutcomeMessage:
         """Start an additional node with an unused name, and return a status message."""
         node = self.nodes.create_node()
         try:
@@ -397,7 +397,7 @@ class Lab:
         self._push_undo(f"remove {node.name}", node.name, self._leave, expected_running=True)
         return f"{node.name} was started and is joining the cluster."
 
-    async def leave(self, name: NodeId) -> str:
+    async def leave(self, name: NodeId) -> OutcomeMessage:
         """Make a node leave the cluster gracefully with SIGTERM, and return a status message."""
         message = await self._leave(name)
         self._push_undo(f"restart {name}", name, self._restart, expected_running=False)
@@ -407,7 +407,7 @@ class Lab:
         """Return a description of the next undo step, or "" if there is none."""
         return self._undo_stack.label()
 
-    async def undo(self) -> str:
+    async def undo(self) -> OutcomeMessage:
         """Undo the latest action that can still be undone, and return a status message."""
         inverse = self._undo_stack.pop()
         if inverse is None:
@@ -428,14 +428,14 @@ class Lab:
 
     # --- actions without undo steps --------------------------------------------------------------
 
-    async def _kill(self, name: NodeId) -> str:
+    async def _kill(self, name: NodeId) -> OutcomeMessage:
         process = self.nodes.process(name)
         self._facts.emit(FaultInjected("kill", name))
         process.kill()
         await self.nodes.get(name).gone.wait()
         return f"{name} was killed (kill -9, process {process.pid})."
 
-    async def _restart(self, name: NodeId) -> str:
+    async def _restart(self, name: NodeId) -> OutcomeMessage:
         node = self.nodes.get(name)
         if node.process is not None or node.starting:
             raise LabError(f"{name} is already running.", kind="already-running")
@@ -456,7 +456,7 @@ class Lab:
         await self.links.sync_faults()
         return self.restart_message.format(name=name, which="an empty" if wiped else "its existing")
 
-    async def _pause(self, name: NodeId) -> str:
+    async def _pause(self, name: NodeId) -> OutcomeMessage:
         process = self.nodes.process(name)
         if process.paused:
             raise LabError(f"{name} is already paused.", kind="already-paused")
@@ -465,7 +465,7 @@ class Lab:
         self._emit_process_state(name, process)
         return f"{name} was paused (SIGSTOP)."
 
-    async def _resume(self, name: NodeId) -> str:
+    async def _resume(self, name: NodeId) -> OutcomeMessage:
         process = self.nodes.process(name)
         if not process.paused:
             raise LabError(f"{name} is not paused.", kind="not-paused")
@@ -475,7 +475,7 @@ class Lab:
         await self.links.sync_faults()
         return f"{name} was resumed (SIGCONT)."
 
-    async def _leave(self, name: NodeId) -> str:
+    async def _leave(self, name: NodeId) -> OutcomeMessage:
         process = self.nodes.process(name)
         node = self.nodes.get(name)
         if process.paused:

@@ -31,7 +31,7 @@ from cluster.lab.cluster import Lab, LabOptions
 from cluster.lab.connections import PeerConnections
 from cluster.lab.directory import stored_cluster_name
 from cluster.lab.fork_server import ForkServer
-from cluster.lab.lab_facts import LabError, LabFactEmitter, OnFact
+from cluster.lab.lab_facts import LabError, LabFactEmitter, OnFact, OutcomeMessage
 from cluster.lab.ledger import LostWriteReport
 from cluster.lab.options import DemoOptions
 from cluster.lab.processes import Ready
@@ -136,7 +136,7 @@ class Demo:
 
     # --- actions, which return a status message or raise LabError -------------------------------
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command as `Lab.inject` does. If it ends a fault, check for lost writes."""
         ends_fault = self.lab.ends_fault(order, nodes)
         message = await self.lab.inject(order, *nodes)
@@ -146,41 +146,41 @@ class Demo:
             self._audit_task = asyncio.create_task(self._check_writes_after_recovery())
         return message
 
-    async def kill(self, name: NodeId) -> str:
+    async def kill(self, name: NodeId) -> OutcomeMessage:
         return await self.lab.kill(name)
 
-    async def restart(self, name: NodeId) -> str:
+    async def restart(self, name: NodeId) -> OutcomeMessage:
         """Restart a killed node with the same name, data directory and ports."""
         return await self.inject("start", name)
 
-    async def pause(self, name: NodeId) -> str:
+    async def pause(self, name: NodeId) -> OutcomeMessage:
         """Pause a node with SIGSTOP, or resume it if it is already paused."""
         return await self.inject("pause", name)
 
-    async def resume(self, name: NodeId) -> str:
+    async def resume(self, name: NodeId) -> OutcomeMessage:
         return await self.inject("resume", name)
 
-    async def isolate(self, name: NodeId) -> str:
+    async def isolate(self, name: NodeId) -> OutcomeMessage:
         """Cut all links between a node and its peers, or heal them if the node is already isolated."""
         return await self.inject("isolate", name)
 
-    async def cut(self, a: NodeId, b: NodeId) -> str:
+    async def cut(self, a: NodeId, b: NodeId) -> OutcomeMessage:
         return await self.lab.links.cut(a, b)
 
-    async def partition(self, side: tuple[NodeId, ...]) -> str:
+    async def partition(self, side: tuple[NodeId, ...]) -> OutcomeMessage:
         """Cut every link between `side` and the rest."""
         return await self.lab.links.partition(side)
 
-    async def heal(self) -> str:
+    async def heal(self) -> OutcomeMessage:
         return await self.inject("heal")
 
-    async def add(self) -> str:
+    async def add(self) -> OutcomeMessage:
         return await self.lab.add()
 
-    async def leave(self, name: NodeId) -> str:
+    async def leave(self, name: NodeId) -> OutcomeMessage:
         return await self.lab.leave(name)
 
-    async def undo(self) -> str:
+    async def undo(self) -> OutcomeMessage:
         return await self.inject("undo")
 
     async def check_lost_writes(self, sample_size: int = 0) -> LostWriteReport:
@@ -189,7 +189,7 @@ class Demo:
         """
         return await self.workload.check_lost_writes(sample_size)
 
-    async def run_quiz_room(self, room: str, durability: Keep) -> str:
+    async def run_quiz_room(self, room: str, durability: Keep) -> OutcomeMessage:
         """Open a quiz room and submit answers to it. `durability` specifies how the room's state is
         preserved if its node fails.
         """
@@ -202,7 +202,7 @@ class Demo:
         await self.count(room)
         return f"{room} has acknowledged {acknowledged} answers (kept: {durability})."
 
-    async def count(self, room: str) -> str:
+    async def count(self, room: str) -> OutcomeMessage:
         """Check a quiz room for lost answers. Return a message that says how many acknowledged
         answers the room still contains. The room must have been opened with `run_quiz_room`.
         """

@@ -16,6 +16,8 @@ from cluster.values.members import NodeId
 
 LAB: Final = NodeId("lab")
 
+OutcomeMessage = str
+"""A sentence for the status line that describes the result of an action."""
 OnFact = Callable[[Fact], None]
 
 

@@ -20,7 +20,7 @@ from msgspec import Struct
 
 from cluster.api.http_client import LocalApiClient
 from cluster.facts import FaultHealed, FaultInjected
-from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.processes import LabNode, LabNodes, await_node_response
 from cluster.lab.undo import UndoStack, UndoStep
 from cluster.values.faults import DELAY_MS_MAX, LOST_PERCENT_MAX, FaultKind, describe_link
@@ -149,12 +149,12 @@ class LabLinks:
     def is_isolated(self, name: NodeId) -> bool:
         return self._cuts.find_isolating_cut(name) is not None
 
-    async def isolate(self, name: NodeId) -> str:
+    async def isolate(self, name: NodeId) -> OutcomeMessage:
         """Cut all links between a node and its peers. Clients can still reach the node."""
         self._nodes.process(name)
         return await self._cut(LinkCut("isolate", frozenset((name,))), f"{name} was isolated.")
 
-    async def partition(self, side: tuple[NodeId, ...]) -> str:
+    async def partition(self, side: tuple[NodeId, ...]) -> OutcomeMessage:
         """Cut every link between `side` and the rest."""
         for name in side:
             self._nodes.get(name)
@@ -164,7 +164,7 @@ class LabLinks:
         message = f"The network was split: {' '.join(side)} cannot reach {' '.join(rest)}."
         return await self._cut(LinkCut("partition", frozenset(side)), message)
 
-    async def cut(self, a: NodeId, b: NodeId, *, one_way: bool = False) -> str:
+    async def cut(self, a: NodeId, b: NodeId, *, one_way: bool = False) -> OutcomeMessage:
         """Cut the link between two nodes in both directions, or only from `a` to `b`."""
         self._nodes.get(a)
         self._nodes.get(b)
@@ -176,7 +176,7 @@ class LabLinks:
         link = describe_link(a, b, one_way=one_way)
         return await self._cut(cut, f"{link[0].upper()}{link[1:]} was cut.")
 
-    async def heal(self, name: NodeId | None = None, *, undoable: bool = True) -> str:
+    async def heal(self, name: NodeId | None = None, *, undoable: bool = True) -> OutcomeMessage:
         """Heal all cuts, including those of other clients, or only the isolation of the node `name`."""
         cuts = list(self._cuts.acts)
         if name is not None:
@@ -220,7 +220,7 @@ class LabLinks:
             nodes = self._nodes.running()
             return True in await asyncio.gather(*map(heal_node, nodes), return_exceptions=True)
 
-    async def set_packet_loss(self, percent: int) -> str:
+    async def set_packet_loss(self, percent: int) -> OutcomeMessage:
         """Drop `percent` of the packets between any two nodes. A value of 0 ends the loss."""
         if not 0 <= percent <= LOST_PERCENT_MAX:
             raise LabError(
@@ -242,7 +242,7 @@ class LabLinks:
             self._undo_stack.push(undo_step)
         return message
 
-    async def set_packet_delay(self, name: NodeId, delay_ms: int) -> str:
+    async def set_packet_delay(self, name: NodeId, delay_ms: int) -> OutcomeMessage:
         """Delay a node's outgoing packets by `delay_ms` milliseconds. A value of 0 ends the delay."""
         if not 0 <= delay_ms <= DELAY_MS_MAX:
             raise LabError(
@@ -285,7 +285,7 @@ class LabLinks:
         if failures and (require_all or len(failures) == len(updates)):
             raise failures[0]
 
-    async def _apply_packet_loss(self, percent: int) -> str:
+    async def _apply_packet_loss(self, percent: int) -> OutcomeMessage:
         before, self._loss_percent = self._loss_percent, percent
         names = self._nodes.names()
         if not before:  # Emit the cause before its effects.
@@ -302,7 +302,7 @@ class LabLinks:
                     self._facts.emit(FaultHealed("loss", name))
         return f"Packet loss is now {percent} %." if percent else "Packet loss was stopped."
 
-    async def _apply_packet_delay(self, name: NodeId, delay_ms: int) -> str:
+    async def _apply_packet_delay(self, name: NodeId, delay_ms: int) -> OutcomeMessage:
         before = self._delays_ms.pop(name, 0)
         if delay_ms:
             self._delays_ms[name] = delay_ms
@@ -321,7 +321,7 @@ class LabLinks:
             return f"The delay of {name} was removed."
         return f"Packets from {name} are now delayed by {delay_ms:,} ms."
 
-    async def _cut(self, cut: LinkCut, message: str) -> str:
+    async def _cut(self, cut: LinkCut, message: str) -> OutcomeMessage:
         if not self._cuts.add(cut):
             raise LabError("Those links are already cut. Heal them first.", kind="already-cut")
         self._emit_cut(cut)
@@ -338,7 +338,7 @@ class LabLinks:
         )
         return message
 
-    async def _heal_cuts(self, cuts: list[LinkCut]) -> str:
+    async def _heal_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
             self._cuts.remove(active_cut)
         try:
@@ -352,7 +352,7 @@ class LabLinks:
             self._facts.emit(FaultHealed(active_cut.kind, *self._cut_endpoints(active_cut)))
         return "The links were healed."
 
-    async def _restore_cuts(self, cuts: list[LinkCut]) -> str:
+    async def _restore_cuts(self, cuts: list[LinkCut]) -> OutcomeMessage:
         for active_cut in cuts:
             self._cuts.add(active_cut)
             self._emit_cut(active_cut)

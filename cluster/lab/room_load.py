@@ -157,7 +157,7 @@ class QuizRoomWorkload:
         )
 
     async def _request_with_retries(self, request: RoomRequest) -> bytes:
-        """Retry a request until the room replies. Raise `LabError` after `open_attempts_max` attempts."""
+        """Retry a request until the room replies. Raise `LabError` after too many attempts."""
         for _ in range(self.options.open_attempts_max):
             response = await self._try_each_node(request)
             if isinstance(response, RoomResponse):

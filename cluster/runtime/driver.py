@@ -66,6 +66,7 @@ from cluster.messages import (
 from cluster.runtime import clock
 from cluster.runtime.feeds import (
     FactLog,
+    FactLogPosition,
     FactLogReader,
     IncidentFacts,
     StoppedError,
@@ -82,8 +83,8 @@ from cluster.runtime.network.stream import FramedStream, FrameReader
 from cluster.runtime.node_log import LOG
 from cluster.runtime.storage.store import Store
 from cluster.runtime.timers import Timers
-from cluster.values.faults import FaultKind
-from cluster.values.members import Address, NodeId
+from cluster.values.faults import ActiveFaultDescriptions, FaultKind
+from cluster.values.members import Address, EpochAndSeq, NodeId
 
 if TYPE_CHECKING:
     from cluster.encryption import Keyring
@@ -438,7 +439,7 @@ class Driver:
         """Send a request to the node and wait for the response."""
         return (await self._submit_and_wait(request)).done.result()
 
-    async def snapshot(self) -> tuple[Fact, int]:
+    async def snapshot(self) -> tuple[Fact, FactLogPosition]:
         """Return a snapshot of the node's state and a position in the event log. The events from
         that position onward occurred after the snapshot.
         """
@@ -459,7 +460,7 @@ class Driver:
             raise
         return pending
 
-    def observe(self, since: tuple[int, int] | None, /) -> FactLogReader:
+    def observe(self, since: EpochAndSeq | None, /) -> FactLogReader:
         """Return a reader of the node's events. `since` is the (epoch, seq) of the last event that
         the caller has received. If `since` is None, the reader starts with a snapshot.
         """
@@ -494,7 +495,7 @@ class Driver:
         direction: Direction,
         fraction: float,
         delay_ms: int,
-    ) -> tuple[str, ...]:
+    ) -> ActiveFaultDescriptions:
         """Inject or heal a network fault, and return descriptions of the active faults."""
         changed = self._faults.apply(TransportFault(kind, peers, direction, fraction, delay_ms))
         if self._links is not None:

@@ -18,7 +18,10 @@ from cluster.analysis.incidents.member_views import OBSERVED_KINDS
 from cluster.config import SECOND, SpreadConfig
 from cluster.facts import Fact, FactsLost, decode_fact
 from cluster.messages import BroadcastItem
-from cluster.values.members import NodeId
+from cluster.values.members import EpochAndSeq, NodeId
+from cluster.values.snapshot import DroppedMessageCount
+
+FactLogPosition = int
 
 
 class FactLog:
@@ -95,7 +98,7 @@ class FactLogOwner(Protocol):
     epoch: int
     log: FactLog
 
-    async def snapshot(self) -> tuple[Fact, int]:
+    async def snapshot(self) -> tuple[Fact, FactLogPosition]:
         """Return a snapshot of the node's state and a position in the event log. The events from
         that position onward occurred after the snapshot.
         """
@@ -113,7 +116,7 @@ class FactLogReader:
     facts were overwritten, it returns `FactsLost` followed by a new snapshot.
     """
 
-    def __init__(self, node: FactLogOwner, since: tuple[int, int] | None) -> None:
+    def __init__(self, node: FactLogOwner, since: EpochAndSeq | None) -> None:
         self._node = node
         self._position: int | None = None
         """Position of the next fact to read, or None if a snapshot is needed."""
@@ -159,6 +162,7 @@ class FactLogReader:
         return [envelope, snapshot]
 
 
+ListenerCount = int
 READ_MAX: Final = 64
 """Maximum number of messages that one read removes from a listener's queue."""
 
@@ -179,7 +183,7 @@ class TopicListener:
         """Event loop time at which the queue exceeded its limit, or 0 if it is within the limit."""
         self._changed = asyncio.Event()
 
-    def deliver(self, item: BroadcastItem) -> int:
+    def deliver(self, item: BroadcastItem) -> DroppedMessageCount:
         """Queue a message, and return the number of older messages that were dropped to make space."""
         self._queue.append(item)
         self._bytes += len(item.payload)
@@ -199,7 +203,7 @@ class TopicListener:
         """Return whether the queue exceeds either limit. A single message may have any size."""
         return len(self._queue) > 1 and (len(self._queue) > items_max or self._bytes > bytes_max)
 
-    def _drop(self, items_max: int, bytes_max: int) -> int:
+    def _drop(self, items_max: int, bytes_max: int) -> DroppedMessageCount:
         """Drop the oldest messages until the queue is within the limits, and return how many were
         dropped.
         """
@@ -209,7 +213,7 @@ class TopicListener:
             drop_count += 1
         return drop_count
 
-    async def read(self) -> tuple[int, list[BroadcastItem]]:
+    async def read(self) -> tuple[DroppedMessageCount, list[BroadcastItem]]:
         """Wait for messages. Return the number of messages dropped since the last read, and the
         next batch of messages.
 
@@ -235,14 +239,14 @@ class TopicListener:
 
 class TopicListeners:
     def __init__(
-        self, config: SpreadConfig, on_listener_closed: Callable[[str, int], None]
+        self, config: SpreadConfig, on_listener_closed: Callable[[str, ListenerCount], None]
     ) -> None:
         self._config = config
         self._on_listener_closed = on_listener_closed
         self._topics: dict[str, list[TopicListener]] = {}
         self._missed = 0
 
-    def open(self, topic: str) -> tuple[TopicListener, int]:
+    def open(self, topic: str) -> tuple[TopicListener, ListenerCount]:
         """Add a listener to a topic. Return the listener and the number of listeners that the topic
         now has.
         """

@@ -50,6 +50,7 @@ from cluster.values.versions import Counter as VersionsCounter
 # --- dots and sets of seen dots ------------------------------------------------------------------
 
 Dot = tuple[Actor, VersionsCounter]
+ReplacedDots = list[Dot]
 V = TypeVar("V")
 F = TypeVar("F")
 
@@ -259,7 +260,7 @@ class Counter(Struct, frozen=True, array_like=True):
 
 def _add_to_counter_entry(
     entries: CounterEntries, amount: int, dot: Dot
-) -> tuple[CounterEntries, list[Dot]]:
+) -> tuple[CounterEntries, ReplacedDots]:
     """Add `amount` to one writer's total in a counter. Return the writer's new entry, and the IDs
     (dots) of the old entries that it replaces.
     """
@@ -308,7 +309,7 @@ class AddWinsSet(Struct, frozen=True, array_like=True):
 
 def _set_members_delta(
     members: Members, update: SetAdd | SetRemove, dot: Dot
-) -> tuple[Members, list[Dot]]:
+) -> tuple[Members, ReplacedDots]:
     """Compute the change that an addition or removal makes to a set. Return the elements of the
     delta, and the IDs (dots) of the earlier additions that the update replaces.
 

@@ -27,6 +27,7 @@ FaultOrder = Literal[
 """
 ORDERS: Final[dict[str, FaultOrder]] = {order: order for order in get_args(FaultOrder)}
 
+ActiveFaultDescriptions = tuple[str, ...]
 Direction = Literal["both", "in", "out"]
 """The traffic that a cut drops, as seen from the node that has the fault."""
 ONE_WAY: Final = ">"

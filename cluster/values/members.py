@@ -22,6 +22,8 @@ NodeId = NewType("NodeId", str)
 Address = NewType("Address", str)
 """A network address in the form `host:port`."""
 
+EpochAndSeq = tuple[int, int]
+"""The position of a fact in its node's stream: the boot epoch and the sequence number."""
 NOBODY: Final = NodeId("")
 
 

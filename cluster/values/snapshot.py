@@ -437,3 +437,4 @@ class TopicCounts(Struct, frozen=True, array_like=True, gc=False):
 
 
 NO_TOPICS = TopicCounts()
+DroppedMessageCount = int

@@ -25,7 +25,7 @@ from cluster.lab.beam.network import BeamNetwork
 from cluster.lab.beam.options import LOOPBACK, BeamOptions
 from cluster.lab.cleanup import mark_process
 from cluster.lab.cluster import Lab, LabOptions
-from cluster.lab.lab_facts import LabError, LabFactEmitter
+from cluster.lab.lab_facts import LabError, LabFactEmitter, OutcomeMessage
 from cluster.lab.links import LabLinks
 from cluster.lab.processes import CleanupProcess, LabNode, LabNodes, NodeProcess
 from cluster.runtime.process import Ready, kill_child
@@ -166,7 +166,7 @@ class BeamLab(Lab):
         await super().stop()
         await self.network.close()
 
-    async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
+    async def inject(self, order: FaultOrder, *nodes: NodeId) -> OutcomeMessage:
         """Run a fault command, in which `nK` also stands for the node with the number K."""
         if order in UNSUPPORTED:
             raise LabError(unsupported_fault_message(order), kind="unsupported-order")

@@ -22,6 +22,7 @@ RECEIVE_BUFFER_BYTES: Final = 1 << 20
 """Size of the UDP receive buffer, which must absorb a burst of gossip while the node is busy."""
 
 
+HostAndPort = tuple[str, int]
 BindErrorKind = Literal[
     "address-in-use", "bad-address", "cannot-listen", "foreign-address", "local-address",
     "no-free-port", "port-not-permitted", "unknown-host",
@@ -33,7 +34,7 @@ class BindError(ClassifiedError[BindErrorKind]):
 
 
 @lru_cache(maxsize=4_096)
-def parse_address(address: str) -> tuple[str, int] | None:
+def parse_address(address: str) -> HostAndPort | None:
     """Parse a numeric address such as `127.0.0.1:7400` or `[::1]:7400` into its host and port.
 
     Return None for any other input, including a host name. Resolve names beforehand with
@@ -72,7 +73,7 @@ def to_ipv4_mapped_host(host: str) -> str:
     return host if ":" in host else _IPV4_MAPPED_PREFIX + host
 
 
-def split_host_port(address: str) -> tuple[str, int] | None:
+def split_host_port(address: str) -> HostAndPort | None:
     """Split an address into its host, which may be a name, and its port. Return None if it is
     invalid.
     """
@@ -149,7 +150,7 @@ def bind_listener(address: str) -> socket.socket:
     return _bind_socket(*_endpoint_to_bind(address, example_port=7500), socket.SOCK_STREAM)
 
 
-def _endpoint_to_bind(address: str, example_port: int) -> tuple[str, int]:
+def _endpoint_to_bind(address: str, example_port: int) -> HostAndPort:
     endpoint = parse_address(resolve_address(address) or "")
     if endpoint is None:
         raise BindError(

@@ -12,6 +12,7 @@ from cluster.messages import (
     Ping,
 )
 from cluster.runtime.network.addresses import (
+    HostAndPort,
     format_address,
     parse_address,
     to_ipv4_mapped_host,
@@ -93,11 +94,11 @@ class Datagrams(asyncio.DatagramProtocol):
                 return
         self._put(data, destination, to)
 
-    def _put(self, data: bytes, destination: tuple[str, int], to: NodeId) -> None:
+    def _put(self, data: bytes, destination: HostAndPort, to: NodeId) -> None:
         sealed = data if self._seal is None else self._seal.encrypt(data, destination, to)
         self._send_raw(sealed, destination)
 
-    def _send_raw(self, data: bytes, destination: tuple[str, int]) -> None:
+    def _send_raw(self, data: bytes, destination: HostAndPort) -> None:
         transport = self._transport
         if transport is None or transport.is_closing():
             return
@@ -129,7 +130,7 @@ class Datagrams(asyncio.DatagramProtocol):
         self._transport = cast("asyncio.DatagramTransport", transport)
         self._bound_host = transport.get_extra_info("sockname")[0]
 
-    def datagram_received(self, data: bytes, addr: tuple[str, int]) -> None:
+    def datagram_received(self, data: bytes, addr: HostAndPort) -> None:
         sender_address = unmap_ipv4_host(addr[0]), addr[1]
         source = format_address(*sender_address)
         receiver = self._receiver

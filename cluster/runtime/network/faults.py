@@ -17,7 +17,7 @@ from typing import Any, Final, Literal, TypeVar
 
 from msgspec import Struct
 
-from cluster.values.faults import DELAY_MS_MAX, Direction, FaultKind
+from cluster.values.faults import DELAY_MS_MAX, ActiveFaultDescriptions, Direction, FaultKind
 from cluster.values.members import Address, NodeId
 
 _Rule = TypeVar("_Rule")
@@ -107,7 +107,7 @@ class TransportFaults:
                 healed.append((kind, tuple(NodeId(peer) for peer in ended if peer != EVERYONE)))
         return tuple(healed)
 
-    def in_force(self) -> tuple[str, ...]:
+    def in_force(self) -> ActiveFaultDescriptions:
         """Describe every active fault, in a stable order.
 
         The descriptions are sent in facts, and earlier releases parse those of losses and delays.

@@ -16,6 +16,8 @@ import termios
 from contextlib import suppress
 from typing import Final, Literal, NamedTuple
 
+from cluster.runtime.network.addresses import HostAndPort
+
 _SOCKET_GONE: Final = (OSError, ValueError)
 KEEPALIVE: Final = {"TCP_KEEPIDLE": 2, "TCP_KEEPALIVE": 2, "TCP_KEEPINTVL": 1, "TCP_KEEPCNT": 3}
 """Socket options with which the kernel closes an idle connection 5 seconds after the last packet from the
@@ -35,7 +37,7 @@ class SendQueueState(NamedTuple):
 
 def endpoint_address(
     transport: asyncio.BaseTransport, which: Literal["sockname", "peername"]
-) -> tuple[str, int] | None:
+) -> HostAndPort | None:
     """Return the host and port of one end of a connection, or None if the connection is gone."""
     with suppress(*_SOCKET_GONE):
         if address := transport.get_extra_info(which):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 import os
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import lmdb
 from lmdb.verify import VerifyError, verify
@@ -57,7 +57,9 @@ def classify_lmdb_error(path: Path, error: lmdb.Error) -> StoreError:
     return StoreError(message, kind="directory-unusable")
 
 
-def open_environment(path: Path) -> tuple[lmdb.Environment, Any, Any, Any]:
+def open_environment(
+    path: Path,
+) -> tuple[lmdb.Environment, lmdb._Database, lmdb._Database, lmdb._Database]:
     """Open the data file, and return it with its tables of records, hints and metadata."""
     try:
         on_disk = path / "data.mdb"
