@@ -32,10 +32,10 @@ def fact(seq: int) -> Fact:
 
 
 class FakeNode:
-    """A `ServedNode` that returns scripted responses."""
+    """A fake node behind the HTTP server, which returns the responses that a test has set."""
 
     def __init__(self, **spread: int) -> None:
-        """Create the fake node. The keyword arguments in `spread` override fields of `SpreadConfig`."""
+        """Create the fake node. Keyword arguments override its publish/subscribe settings."""
         self.name = N1
         self.epoch = EPOCH
         self.config: Config = replace(DEMO, faults_allowed=True)

@@ -31,7 +31,7 @@ def tokens(path: Path, text: str = LIST) -> Tokens:
 
 
 @pytest.mark.parametrize(
-    ("shown", "said"),
+    ("shown", "outcome"),
     [
         ("", [200, 401, 401, 401, 401]),
         ("Bearer nobody-knows-this-one", [200, 401, 401, 401, 401]),
@@ -42,7 +42,7 @@ def tokens(path: Path, text: str = LIST) -> Tokens:
     ],
 )
 async def test_token_grants_its_scope_and_all_lower_scopes(
-    tmp_path: Path, shown: str, said: list[int]
+    tmp_path: Path, shown: str, outcome: list[int]
 ) -> None:
     node = FakeNode()
     written = WriteResponse("ok", (N1,), 1, {"n1.1.1": 1}, 1)
@@ -59,7 +59,7 @@ async def test_token_grants_its_scope_and_all_lower_scopes(
         http("POST", "/command", b'{"command": "leave"}', **headers),
     )
     async with window(node, tokens(tmp_path / "t")) as address:
-        assert [parse(await exchange(address, sent))[0] for sent in requests] == said
+        assert [parse(await exchange(address, sent))[0] for sent in requests] == outcome
 
 
 async def test_token_file_is_reloaded_unless_it_is_invalid(tmp_path: Path) -> None:
@@ -151,14 +151,14 @@ async def test_renewed_certificate_is_used_without_a_restart(
 
     async with window(FakeNode(), tls=held.context) as address:
         assert await ends(address) == first
-        said = held.check_files(first - timedelta(days=2))
-        assert "2030-01-01" in said
+        outcome = held.check_files(first - timedelta(days=2))
+        assert "2030-01-01" in outcome
         assert held.check_files(first - timedelta(days=1, hours=2)) == "", "once a day"
         files[0].write_bytes(new[0].read_bytes())
-        said = "".join(
+        outcome = "".join(
             held.check_files(first - timedelta(days=30)) for _ in range(FAILURES_BEFORE_WARNING)
         )
-        assert said.count(str(files[1])) == 1
+        assert outcome.count(str(files[1])) == 1
         assert await ends(address) == first
         files[1].write_bytes(new[1].read_bytes())
         assert held.check_files(first) == ""

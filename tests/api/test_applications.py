@@ -1,4 +1,6 @@
-"""Tests of the manual's example application and of misbehaving room code, on real nodes."""
+"""Tests of the manual's example application and of faulty user-defined actors (rooms), on real
+nodes.
+"""
 
 from __future__ import annotations
 
@@ -54,8 +56,8 @@ async def test_shopping_list_example_survives_a_node_failure(tmp_path: Path) -> 
             await shop("buy", "milk")
             assert await shop("list") == "Käse\ntea\n"
             async with asyncio.timeout(20):
-                told = [(await follower.stdout.readline()).decode() for _ in range(4)]
-            assert told == ["want milk\n", "want Käse\n", "want tea\n", "buy milk\n"]
+                printed = [(await follower.stdout.readline()).decode() for _ in range(4)]
+            assert printed == ["want milk\n", "want Käse\n", "want tea\n", "buy milk\n"]
         finally:
             follower.kill()
             await follower.wait()

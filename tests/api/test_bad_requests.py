@@ -171,10 +171,10 @@ async def test_invalid_requests_get_a_uniform_json_error(
             status, headers, body = parse(await exchange(address, sent))
             assert (what, status) == (what, wanted)
             assert headers["content-type"] == "application/json"
-            said = msgspec.json.decode(body)
-            assert set(said) == {"error", "detail"}, what
-            assert all(said.values()), what
-            assert "Traceback" not in said["detail"]
+            content = msgspec.json.decode(body)
+            assert set(content) == {"error", "detail"}, what
+            assert all(content.values()), what
+            assert "Traceback" not in content["detail"]
         assert node.asked == []
         assert capfd.readouterr().err == ""
         status, _, _ = parse(await exchange(address, http("GET", "/healthz")))
@@ -222,8 +222,8 @@ async def test_commands_and_faults_reach_the_node() -> None:
         ):
             assert parse(await exchange(address, http("POST", "/command", body)))[0] == 200
         cut = b'{"kind":"cut","peers":["n2","n3"],"direction":"out"}'
-        status, _, said = parse(await exchange(address, http("POST", "/fault", cut)))
-        assert (status, msgspec.json.decode(said)) == (200, {"in_force": ["in force"]})
+        status, _, content = parse(await exchange(address, http("POST", "/fault", cut)))
+        assert (status, msgspec.json.decode(content)) == (200, {"in_force": ["in force"]})
     join, leave = node.asked
     assert isinstance(join, JoinCommand)
     assert join.address in ("127.0.0.1:7400", "[::1]:7400")

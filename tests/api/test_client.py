@@ -39,7 +39,7 @@ Say = Callable[[ClientCall], WriteResponse | ReadResponse | Refusal | None]
 
 
 class Server:
-    """A fake peer port that sends scripted responses, or no response for None."""
+    """A fake node that sends scripted responses over TCP. None in the script means no response."""
 
     def __init__(self, say: Say) -> None:
         self.say = say

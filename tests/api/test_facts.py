@@ -41,7 +41,7 @@ class WebSocketReader:
 
 
 async def seqs(client: HttpApiClient, since: tuple[int, int] | None, count: int) -> list[int]:
-    """Return the sequence numbers of the first `count` facts."""
+    """Return the sequence numbers of the first `count` events that the node streams."""
     found: list[int] = []
     async for batch in client.facts(since):
         found += [fact.seq for fact in batch]
@@ -94,7 +94,7 @@ async def test_slow_observer_does_not_block_the_node_and_gets_facts_lost() -> No
         reader, writer = await asyncio.open_connection(host, int(port), limit=1_024)
         writer.write(http("GET", "/facts", b"", **UPGRADE))
         await reader.readuntil(b"\r\n\r\n")
-        # Don't read until the facts exceed the capacity of the socket buffers and the log.
+        # Imitate a stalled client: emit events until the socket buffers and the event log overflow.
         while not node.log.start_position > 60_000:
             node.say(40)
             await asyncio.sleep(0)
@@ -207,9 +207,9 @@ async def test_snapshot_is_served_as_json_and_msgpack() -> None:
     node.answer = lambda _request: Fact(node.name, EPOCH, 5, 1, 1, FactsLost(3), basis="polled")
     async with window(node) as address:
         status, _, body = parse(await exchange(address, http("GET", "/snapshot")))
-        said = msgspec.json.decode(body)
-        assert (status, said["seq"], said["basis"]) == (200, 5, "polled")
-        assert said["payload"] == {"type": "facts.lost", "count": 3}
+        decoded = msgspec.json.decode(body)
+        assert (status, decoded["seq"], decoded["basis"]) == (200, 5, "polled")
+        assert decoded["payload"] == {"type": "facts.lost", "count": 3}
         sent = http("GET", "/snapshot", b"", Accept="application/msgpack")
         _, headers, body = parse(await exchange(address, sent))
         assert headers["content-type"] == "application/msgpack"

@@ -37,8 +37,8 @@ async def ask(node: FakeNode, answer: Response, sent: bytes) -> tuple[int, Any]:
 
     node.answer = say
     async with window(node) as address:
-        status, _, said = parse(await exchange(address, sent))
-    return status, msgspec.json.decode(said)
+        status, _, content = parse(await exchange(address, sent))
+    return status, msgspec.json.decode(content)
 
 
 async def test_post_declares_a_pipeline() -> None:
@@ -57,14 +57,14 @@ async def test_get_lists_pipelines_and_local_stages() -> None:
     node = FakeNode()
     row = StageRow("answers", 0, "producer", 3, 5, 64, 10, 7, 1, 0, waiting=2)
     roll = KnownFlows((FlowEntry(SPEC, 17, N2, stopped=False),), (("quiz", row),))
-    status, said = await ask(node, roll, http("GET", "/flows"))
+    status, content = await ask(node, roll, http("GET", "/flows"))
     assert status == 200
     assert node.asked == [FlowQuery()]
-    (flow,) = said["flows"]
+    (flow,) = content["flows"]
     assert (flow["name"], flow["way"], flow["by"], flow["stopped"]) == ("quiz", "shed", "n2", False)
     assert (flow["max_demand"], flow["min_demand"]) == (1_000, 500)
     assert flow["stages"][1]["cost_us"] == 5_000
-    (stage,) = said["stages"]
+    (stage,) = content["stages"]
     assert (stage["flow"], stage["stage"], stage["queue"], stage["waiting"]) == (
         "quiz",
         "answers",
@@ -75,8 +75,8 @@ async def test_get_lists_pipelines_and_local_stages() -> None:
 
 async def test_rejection_includes_the_reason() -> None:
     refused = Refusal(409, "flow runs", "stop quiz first")
-    status, said = await ask(FakeNode(), refused, http("POST", "/flows", BODY))
-    assert (status, said) == (409, {"error": "flow runs", "detail": "stop quiz first"})
+    status, content = await ask(FakeNode(), refused, http("POST", "/flows", BODY))
+    assert (status, content) == (409, {"error": "flow runs", "detail": "stop quiz first"})
 
 
 @pytest.mark.parametrize(
@@ -102,7 +102,7 @@ async def test_invalid_request_does_not_reach_the_node(
     method: str, path: str, body: bytes, status: int
 ) -> None:
     node = FakeNode()
-    got, said = await ask(node, None, http(method, path, body))
+    got, content = await ask(node, None, http(method, path, body))
     assert got == status
-    assert said["error"]
+    assert content["error"]
     assert node.asked == []

@@ -61,8 +61,8 @@ async def test_put_forwards_its_arguments_and_returns_the_proof() -> None:
     status, headers, body = await ask(node, OK, sent)
     assert node.asked == [PutRequest(b"a/b\0/c", b"\x00raw\xff", "image/png", CONTEXT, 3, 1)]
     assert status == 200
-    said = msgspec.json.decode(body)
-    assert said == {"outcome": "ok", "replicas": ["n1", "n2"], "primaries": 2, "siblings": 1}
+    content = msgspec.json.decode(body)
+    assert content == {"outcome": "ok", "replicas": ["n1", "n2"], "primaries": 2, "siblings": 1}
     proof = msgspec.json.decode(headers["x-masterless-proof"])
     assert proof == {"outcome": "ok", "replicas": ["n1", "n2"], "primaries": 2}
     assert parse_context_header(headers["x-masterless-context"]) == CONTEXT
@@ -80,11 +80,11 @@ async def test_missed_quorum_reports_whether_the_write_might_be_applied(
 ) -> None:
     missed = WriteResponse(outcome, (NodeId("n1"),), 1, {}, 1, "1 of 2 replicas answered")
     status, headers, body = await ask(FakeNode(), missed, http("PUT", "/kv/a", b"x"))
-    said = msgspec.json.decode(body)
+    content = msgspec.json.decode(body)
     assert status == 503
-    assert said["may_still_land"] is may_land
-    assert said["outcome"] == outcome
-    assert "1 of 2 replicas answered" in said["detail"]
+    assert content["may_still_land"] is may_land
+    assert content["outcome"] == outcome
+    assert "1 of 2 replicas answered" in content["detail"]
     assert msgspec.json.decode(headers["x-masterless-proof"])["outcome"] == outcome
 
 
@@ -139,13 +139,13 @@ async def test_empty_value_returns_200() -> None:
 async def test_siblings_are_returned_with_the_context_that_resolves_them() -> None:
     answer = read(live(b"\xff"), live(b"b", actor="n2.1f.9"))
     status, headers, body = await ask(FakeNode(), answer, http("GET", "/kv/a"))
-    said = msgspec.json.decode(body)
+    content = msgspec.json.decode(body)
     assert status == 300
     assert headers["content-type"] == "application/json"
-    assert [s["value"] for s in said["siblings"]] == ["/w==", "Yg=="]
-    assert b64decode(said["siblings"][0]["value"]) == b"\xff"
-    assert [s["replica"] for s in said["siblings"]] == ["n1", "n2"]
-    assert parse_context_header(said["context"]) == CONTEXT
+    assert [s["value"] for s in content["siblings"]] == ["/w==", "Yg=="]
+    assert b64decode(content["siblings"][0]["value"]) == b"\xff"
+    assert [s["replica"] for s in content["siblings"]] == ["n1", "n2"]
+    assert parse_context_header(content["context"]) == CONTEXT
 
 
 @pytest.mark.parametrize("other", [None, b"v"], ids=["a deletion", "the same value"])
@@ -176,8 +176,8 @@ async def test_context_with_an_out_of_range_counter_is_rejected() -> None:
         for counter in (2**53, 0):
             context = encode_context_header({"n1.1.1": counter})
             asked = http("PUT", "/kv/k", b"v", X_Masterless_Context=context)
-            status, _, said = parse(await exchange(address, asked))
-            assert (status, msgspec.json.decode(said)["error"]) == (400, "bad header")
+            status, _, content = parse(await exchange(address, asked))
+            assert (status, msgspec.json.decode(content)["error"]) == (400, "bad header")
     assert not node.asked
 
 

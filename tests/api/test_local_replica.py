@@ -1,4 +1,4 @@
-"""Tests of reading one node's local replica of a key, over HTTP and in the core."""
+"""Tests of reading one node's local replica of a key, over HTTP and in a simulated cluster."""
 
 from __future__ import annotations
 

@@ -70,11 +70,11 @@ async def test_manual_lists_exactly_the_exported_metrics() -> None:
     _, node = watched()
     async with window(node) as address:
         body = parse(await exchange(address, http("GET", "/metrics")))[2].decode()
-    told = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
+    exported = set(re.findall(r"^# TYPE (masterless_\w+)", body, re.MULTILINE))
     page = (Path(__file__).parents[2] / "docs/operations/monitoring.md").read_text("utf-8")
     listed = {name for row in re.findall(r"^\| (`masterless_.*?) \|", page, re.MULTILINE)
               for name in re.findall(r"`(\w+)`", row)}  # fmt: skip
-    assert told == listed
+    assert exported == listed
 
 
 async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:
@@ -89,8 +89,8 @@ async def test_node_that_receives_partitions_is_alive_but_not_ready() -> None:
         ({"disk_error": "full"}, False),
     ):
         node = FakeNode()
-        said = replace(state, payload=replace(state.payload, **change))
-        node.answer = lambda _, said=said: said
+        changed = replace(state, payload=replace(state.payload, **change))
+        node.answer = lambda _, changed=changed: changed
         async with window(node) as address:
             status, _, body = parse(await exchange(address, http("GET", "/healthz")))
             assert (status, json.loads(body)["ready"]) == (200, ready)

@@ -1,4 +1,4 @@
-"""An open feed ends when its token no longer authorizes it."""
+"""Tests that the server closes an open event stream when the client's access token is revoked."""
 
 from __future__ import annotations
 

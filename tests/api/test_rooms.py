@@ -1,4 +1,4 @@
-"""Tests of the HTTP routes for rooms: forwarding, responses and invalid requests."""
+"""Tests of the HTTP routes that send messages to rooms (named, stateful actors)."""
 
 from __future__ import annotations
 
@@ -73,10 +73,10 @@ async def test_open_reports_whether_it_created_the_room(made: bool, status: int)
     wanted = RoomRequest("a.b~c_D", "open", b'{"title": "x"}', "other", "heir")
     assert node.asked == [wanted]
     assert got[0] == status
-    said = msgspec.json.decode(got[2])
+    decoded = msgspec.json.decode(got[2])
     token = {"number": 3, "node": "n2", "epoch": 1_700}
     where = {"room": "a.b~c_D", "act": "open", "node": "n2", "token": token}
-    assert said == {**where, "made": made, "revived": False}
+    assert decoded == {**where, "made": made, "revived": False}
 
 
 async def test_cast_returns_202() -> None:
@@ -209,7 +209,7 @@ async def test_arbitrary_query_succeeds_or_returns_400(
 # --- Room feeds --------------------------------------------------------------------------------
 
 
-def told(payload: bytes, room: str = "room-7") -> BroadcastItem:
+def room_event(payload: bytes, room: str = "room-7") -> BroadcastItem:
     return BroadcastItem(f"room/{room}", N3, 1, 5, payload, 2)
 
 
@@ -221,8 +221,8 @@ async def test_feed_delivers_room_events_from_any_node() -> None:
         listener(address, "/topics/room%2Froom-7") as topic,
     ):
         for payload in (b'{"closed": {"number": 4}}', b"\xff", b""):
-            node.listeners.deliver(told(payload), 0)
-        node.listeners.deliver(told(b'"not mine"', "room-8"), 0)
+            node.listeners.deliver(room_event(payload), 0)
+        node.listeners.deliver(room_event(b'"not mine"', "room-8"), 0)
         assert await heard(feed) == {
             "room": "room-7",
             "node": "n3",
@@ -250,10 +250,10 @@ async def test_room_list_includes_nodes_and_tokens() -> None:
     )
     assert node.asked == [RoomsQuery()]
     assert status == 200
-    said = msgspec.json.decode(body)
-    assert (said["silent"], said["unasked"], said["removed"]) == (["n4"], ["n5"], [])
-    assert said["digest"] == rooms_digest(ROWS)
-    assert said["rooms"] == [
+    decoded = msgspec.json.decode(body)
+    assert (decoded["silent"], decoded["unasked"], decoded["removed"]) == (["n4"], ["n5"], [])
+    assert decoded["digest"] == rooms_digest(ROWS)
+    assert decoded["rooms"] == [
         {
             "room": "room-1",
             "node": "n2",

@@ -1,4 +1,4 @@
-"""The wording of the HTTP server's notes and of its errors about token and certificate files."""
+"""Tests that pin the text of the HTTP server's messages, such as errors about token files."""
 
 from __future__ import annotations
 

@@ -48,8 +48,8 @@ async def heard(socket: aiohttp.ClientWebSocketResponse) -> dict[str, Any]:
 
 
 async def asked(address: Address, method: str, path: str, body: bytes = b"") -> tuple[int, Any]:
-    status, _, said = parse(await exchange(address, http(method, path, body)))
-    return status, msgspec.json.decode(said)
+    status, _, content = parse(await exchange(address, http(method, path, body)))
+    return status, msgspec.json.decode(content)
 
 
 async def test_each_message_is_one_frame_with_its_origin_and_route() -> None:
@@ -94,8 +94,8 @@ async def test_slow_subscriber_gets_a_missed_count_and_blocks_no_other() -> None
                 assert (await heard(quick))["number"] == number
                 missed = node.listeners.take_missed_count()
         node.listeners.close_all()
-        told = b'"missed":%d}' % missed
-        assert told in await asyncio.wait_for(reader.read(-1), 5)
+        notice = b'"missed":%d}' % missed
+        assert notice in await asyncio.wait_for(reader.read(-1), 5)
         writer.close()
 
 
@@ -122,8 +122,8 @@ async def test_resuming_subscriber_gets_the_history_without_duplicates() -> None
     node = FakeNode()
 
     def history(_request: Request) -> Response:
-        # These messages arrive while the history query runs. The message with number 0 has no sequence
-        # number.
+        # These messages arrive while the node fetches the topic's history. Messages 2 and 3 are
+        # also in the history. The number 0 marks a message that the node doesn't retain.
         for number in (2, 0, 3):
             node.listeners.deliver(item(number), 0)
         return TopicHistory((item(1), item(2), item(3)))
@@ -176,17 +176,17 @@ async def test_subscriber_limit_holds_for_concurrent_connections(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(topics_module, "LISTENERS_MAX", 3)
-    feeds, said = topics_module.TopicFeeds(FakeNode()), list[str]()
+    feeds, content = topics_module.TopicFeeds(FakeNode()), list[str]()
 
     async def send(message: bytes | str) -> None:
-        said.append(str(message))
+        content.append(str(message))
 
     upgrades = [feeds.connect("news", HttpRequest("GET", "/", "", {})) for _ in range(5)]
     feeding = [asyncio.ensure_future(upgrade.feed(send)) for upgrade in upgrades]
     await asyncio.sleep(0)
     assert [feed.done() for feed in feeding] == [False, False, False, True, True]
-    assert len(said) == 2
-    assert all("too many listeners" in each for each in said)
+    assert len(content) == 2
+    assert all("too many listeners" in each for each in content)
     for feed in feeding:
         feed.cancel()
 

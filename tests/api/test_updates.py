@@ -1,4 +1,4 @@
-"""Tests of typed values over HTTP: JSON updates, JSON values and errors."""
+"""Tests of reading and updating CRDT values, such as counters and sets, over HTTP."""
 
 from __future__ import annotations
 
@@ -73,10 +73,12 @@ async def test_post_is_parsed_into_the_matching_update(
     kind: str, body: bytes, update: Update
 ) -> None:
     node = FakeNode()
-    status, headers, said = await ask(node, OK, http("POST", f"/kv/a?type={kind}&w=3&pw=1", body))
+    status, headers, content = await ask(
+        node, OK, http("POST", f"/kv/a?type={kind}&w=3&pw=1", body)
+    )
     assert node.asked == [UpdateRequest(b"a", update, 3, 1)]
     assert status == 200
-    assert msgspec.json.decode(said)["outcome"] == "ok"
+    assert msgspec.json.decode(content)["outcome"] == "ok"
     assert msgspec.json.decode(headers["x-masterless-proof"])["primaries"] == 2
 
 
@@ -106,9 +108,9 @@ async def test_invalid_update_returns_400_and_does_not_reach_the_node(
     kind: str, body: bytes
 ) -> None:
     node = FakeNode()
-    status, _, said = await ask(node, OK, http("POST", f"/kv/a?type={kind}", body))
+    status, _, content = await ask(node, OK, http("POST", f"/kv/a?type={kind}", body))
     assert status == 400
-    assert set(msgspec.json.decode(said)) == {"error", "detail"}
+    assert set(msgspec.json.decode(content)) == {"error", "detail"}
     assert node.asked == []
 
 
@@ -121,8 +123,8 @@ async def read(versions: Versions) -> tuple[int, dict[str, str], dict[str, objec
 async def test_typed_value_is_returned_as_json_with_its_type_and_proof() -> None:
     both = merge(made(CounterAdd(2)), made(CounterAdd(3), actor="n2.1.1"))
     assert len(both.siblings) == 2
-    status, headers, said = await read(both)
-    assert (status, said) == (200, {"type": "counter", "value": 5})
+    status, headers, content = await read(both)
+    assert (status, content) == (200, {"type": "counter", "value": 5})
     assert headers["x-masterless-type"] == "counter"
     assert headers["content-type"] == "application/json"
     assert "x-masterless-context" in headers
@@ -133,19 +135,19 @@ async def test_typed_value_is_returned_as_json_with_its_type_and_proof() -> None
 
 
 async def test_empty_set_returns_200() -> None:
-    status, _, said = await read(made(SetAdd(("a",)), SetRemove(("a",))))
-    assert (status, said) == (200, {"type": "set", "value": []})
+    status, _, content = await read(made(SetAdd(("a",)), SetRemove(("a",))))
+    assert (status, content) == (200, {"type": "set", "value": []})
 
 
 async def test_last_write_wins_value_is_marked_lossy() -> None:
-    status, _, said = await read(made(LwwSet("x")))
-    assert (status, said) == (200, {"type": "lww", "value": "x", "lossy": True})
+    status, _, content = await read(made(LwwSet("x")))
+    assert (status, content) == (200, {"type": "lww", "value": "x", "lossy": True})
 
 
 async def test_typed_sibling_of_a_plain_value_is_returned_as_json() -> None:
     plain = put(EMPTY, {}, "n2.1.1", b"raw", "text/plain", 1)
-    status, _, said = await read(merge(made(CounterAdd(2)), plain))
-    siblings = msgspec.convert(said["siblings"], list[dict[str, object]])
+    status, _, content = await read(merge(made(CounterAdd(2)), plain))
+    siblings = msgspec.convert(content["siblings"], list[dict[str, object]])
     assert status == 300
     assert [s["content_type"] for s in siblings] == ["application/json", "text/plain"]
     assert msgspec.json.decode(b64decode(str(siblings[0]["value"]))) == {

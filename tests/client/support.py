@@ -41,7 +41,9 @@ def refusing_address() -> Generator[str]:
 
 @asynccontextmanager
 async def raw_server(response: bytes = b"") -> AsyncGenerator[tuple[str, list[bytes]]]:
-    """Provide the address and the requests of a server that sends `response` and disconnects."""
+    """Run a server that sends `response` and disconnects. Yield its address and the list of the
+    requests that it has received.
+    """
     requests: list[bytes] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

@@ -1,4 +1,6 @@
-"""Both clients fail over, and never repeat a non-idempotent request whose outcome is unknown."""
+"""Tests that the synchronous and asynchronous clients fail over to another node, and never retry a
+non-idempotent request whose outcome is unknown.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A forked child can use inherited objects, and never disturbs its parent."""
+"""Tests that a forked process can use inherited clients and clusters without affecting its parent."""
 
 from __future__ import annotations
 

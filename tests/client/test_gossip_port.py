@@ -1,4 +1,4 @@
-"""Commands and clients that are given a real node's gossip address instead of its HTTP address."""
+"""Tests of the error that a client reports if it connects to a node's gossip port by mistake."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`LocalCluster` and the examples of the API reference, with real processes."""
+"""Tests of `LocalCluster` and of the examples of the API reference, with real processes."""
 
 from __future__ import annotations
 
@@ -181,7 +181,8 @@ def test_dropped_clients_release_their_connections() -> None:
 async def test_ten_thousand_concurrent_puts_survive_a_paused_node() -> None:
     with masterless.LocalCluster(3) as cluster:
         async with cluster.async_client() as client, asyncio.timeout(300):
-            cluster.pause("n1")  # Only the first 100 requests may wait for the paused node.
+            # The client runs 100 requests at a time. Later requests must avoid the paused node.
+            cluster.pause("n1")
             keys = [f"key{number}" for number in range(10_000)]
             results = await asyncio.gather(*(client.put(key, key) for key in keys))
             assert [result.key for result in results] == keys

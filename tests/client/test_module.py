@@ -55,7 +55,7 @@ def test_each_public_name_is_importable_typed_and_documented() -> None:
     page = (ROOT / "docs/applications/python.md").read_text()
     for name in masterless.__all__:
         exported, own = getattr(masterless, name), vars(import_module(str(modules[name])))[name]
-        # The exported class can be a subclass that accepts old keywords.
+        # The exported class can be a subclass that also accepts deprecated argument names.
         assert exported is own or exported.__bases__ == (own,)
         assert name in dir(masterless)
         assert f"`{name}`" in page
@@ -73,7 +73,7 @@ def classes_in(annotation: object) -> set[type]:
 def test_every_returned_type_is_public() -> None:
     public = {name: getattr(masterless, name) for name in masterless.__all__}
     returned: set[type] = set()
-    # Programs construct a Keyring, but don't call its methods.
+    # Skip Keyring, because users only construct it and never call its methods.
     for owner in set(public.values()) - {masterless.Keyring}:
         for name, member in inspect.getmembers(owner):
             function = member.fget if isinstance(member, property) else member

@@ -25,7 +25,7 @@ MANY = 3 * RECEIPTS_MAX
 
 
 class Board(masterless.JsonRoom):
-    """A room whose `write` call is idempotent, but undoes a later call if it runs again."""
+    """An actor that stores one text. A duplicate of an old `write` would overwrite a newer text."""
 
     name = "board"
 
@@ -39,9 +39,9 @@ class Board(masterless.JsonRoom):
 
 
 class Interrupted(Transport):
-    """A transport that lets the first attempt of a change time out.
+    """A transport that makes the first attempt of a write time out, so that the client retries it.
 
-    If `meanwhile` is set, the node applies the attempt, and `meanwhile` runs before the repeat.
+    If `meanwhile` is set, the node applies the attempt, and `meanwhile` runs before the retry.
     Otherwise, the attempt is held back until `deliver` is called.
     """
 
@@ -136,7 +136,7 @@ def test_repeat_of_an_applied_write_does_not_undo_later_writes(
     )
     result = lost_response.client.put("k", "old")
     assert other.get("k").values == (b"new",)
-    # The writer's context must not cover the new value.
+    # The retried write must not return the version vector of the newer value, which it never read.
     assert result.context != other.get("k").context
 
 
@@ -195,7 +195,7 @@ def test_attempt_on_a_stale_replica_does_not_survive_a_change(fault: str, change
 
 def test_repeat_across_a_partition_does_not_survive_many_changes() -> None:
     cluster = masterless.Simulation(5, seed=1)
-    cluster.split("n5", "n3")  # The first attempt goes to n5, and the repeat goes to n4.
+    cluster.split("n5", "n3")  # The first attempt goes to n5, and the retry goes to n4.
     cluster.run(3)
     near = cluster.client("n5")
     lost_response = Interrupted(cluster, lambda: [near.put("k", "new") for _ in range(MANY)])
@@ -210,7 +210,7 @@ def test_forwarded_write_does_not_return_after_a_delete() -> None:
     replicas = owners(cluster, "k")
     client = cluster.client(next(name for name in cluster.nodes if name not in replicas))
     cluster.pause(replicas[0])
-    # A raw request carries no write identifier.
+    # Unlike `put`, `request` doesn't send the ID with which nodes deduplicate retries.
     client.request("PUT", "/kv/k", b"v", accept=(200, 201))
     client.delete("k")
     cluster.resume(replicas[0])

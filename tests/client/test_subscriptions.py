@@ -1,4 +1,4 @@
-"""Subscriptions of both clients survive a timeout and the loss of their node."""
+"""Tests that synchronous and asynchronous subscriptions survive a timeout and a node failure."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def publish(node: FakeNode, number: int) -> None:
 
 
 def tls_settings(secure: bool, directory: Path) -> tuple[ssl.SSLContext | None, Any]:
-    """Return the server's context and the client's `tls` argument."""
+    """Return the server's TLS context and the client's `tls` argument."""
     if not secure:
         return None, False
     chain, key = certificate(directory)

@@ -49,7 +49,7 @@ def issue(folder: Path) -> tuple[str, ssl.SSLContext]:
 
 
 def handshake(client: ssl.SSLContext, server: ssl.SSLContext, host: str) -> str | None:
-    """Connect the contexts in memory, and return the negotiated version."""
+    """Perform a TLS handshake in memory, and return the negotiated TLS version."""
     to_client, to_server = ssl.MemoryBIO(), ssl.MemoryBIO()
     client_end = client.wrap_bio(to_client, to_server, server_hostname=host)
     server_end = server.wrap_bio(to_server, to_client, server_side=True)

@@ -43,7 +43,7 @@ async def is_silent(reader: StreamReader) -> bool:
 
 @pytest.fixture
 async def link(tmp_path: Path) -> AsyncIterator[Link]:
-    """Return a connection that A has opened to B after looking it up."""
+    """Look up node B in the port mapper of node A, and yield a connection from A to B."""
     nodes = LabNodes(tmp_path, "n{}@host".format)
     nodes.create_node()
     nodes.create_node()

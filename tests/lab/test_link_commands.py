@@ -1,4 +1,4 @@
-"""Tests that link commands are not lost when actions overlap or a node is unresponsive."""
+"""Tests that a network partition can be healed while it is being injected, or after a failed heal."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.runtime.failures import raises_kind
 N1, N3 = NodeId("n1"), NodeId("n3")
 
 
-class Told:
+class FakeNodes:
     """Three fake nodes that record the commands to cut links."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -44,22 +44,22 @@ class Told:
 async def test_heal_during_a_pending_cut_restores_all_links(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    told = Told(monkeypatch)
-    cutting = asyncio.create_task(told.links.isolate(N3))
+    fakes = FakeNodes(monkeypatch)
+    cutting = asyncio.create_task(fakes.links.isolate(N3))
     await asyncio.sleep(0)
-    await told.links.heal()
+    await fakes.links.heal()
     await cutting
-    assert not any(told.cuts.values())
+    assert not any(fakes.cuts.values())
 
 
 async def test_heal_fails_if_one_end_does_not_respond(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    told = Told(monkeypatch)
-    await told.links.isolate(N3)
-    told.silent = N1
+    fakes = FakeNodes(monkeypatch)
+    await fakes.links.isolate(N3)
+    fakes.silent = N1
     with raises_kind(LabError, "no-answer", "n1"):
-        await told.links.heal()
-    told.silent = ""
-    await told.links.heal()
-    assert not any(told.cuts.values())
+        await fakes.links.heal()
+    fakes.silent = ""
+    await fakes.links.heal()
+    assert not any(fakes.cuts.values())

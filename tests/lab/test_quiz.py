@@ -1,4 +1,4 @@
-"""Tests of the quiz workload: its script, its record of writes and its check for lost writes."""
+"""Tests of the demo's load generator, which writes quiz answers and checks that none are lost."""
 
 from __future__ import annotations
 

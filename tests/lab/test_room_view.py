@@ -23,8 +23,8 @@ N3 = NodeId("n3")
 
 
 def settled(on: Stage) -> bool:
-    """Return whether each room has exactly one instance, on the node that the ring
-    assigns to it.
+    """Return whether each room (a stateful actor) runs exactly once, on the node that the hash
+    ring assigns to it.
     """
     found = check_rooms(on.view, now())
     rooms = on.view.rooms.by_name
@@ -39,7 +39,7 @@ def settled(on: Stage) -> bool:
     )
 
 
-def seen(on: Stage) -> dict[str, tuple[str, int]]:
+def rooms_in_view(on: Stage) -> dict[str, tuple[str, int]]:
     """Return the node and fencing token of each room, according to the dashboard's view."""
     return {
         name: (room.instances[0].node, room.instances[0].token.number)
@@ -47,7 +47,7 @@ def seen(on: Stage) -> dict[str, tuple[str, int]]:
     }
 
 
-async def told(on: Stage) -> dict[str, tuple[str, int]]:
+async def rooms_from_api(on: Stage) -> dict[str, tuple[str, int]]:
     """Return the node and fencing token of each room, according to `GET /rooms`."""
     window = next(iter(on.lab.http_addresses_by_node().values()))
     _, _, body = await asyncio.to_thread(send_request, window, "GET", "/rooms")
@@ -64,8 +64,8 @@ async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
         try:
             await on.until(lambda: settled(on), "every room runs at home")
             await on.until(lambda: players.answered > 50, "players have answers")
-            assert seen(on) == await told(on)
-            mine = [n for n, (node, _) in seen(on).items() if node == N3]
+            assert rooms_in_view(on) == await rooms_from_api(on)
+            mine = [n for n, (node, _) in rooms_in_view(on).items() if node == N3]
             assert mine
             await on.lab.kill(N3)
             await on.until(lambda: bool(on.view.rooms.recoveries), "the death is known")
@@ -76,14 +76,14 @@ async def test_view_tracks_rooms_when_their_node_dies_and_restarts() -> None:
                 len(mine),
                 len(mine),
             )
-            assert N3 not in {node for node, _ in seen(on).values()}
+            assert N3 not in {node for node, _ in rooms_in_view(on).values()}
             await on.until(lambda: settled(on), "every room runs at home without n3")
-            assert seen(on) == await told(on)
+            assert rooms_in_view(on) == await rooms_from_api(on)
             await on.lab.restart(N3)
             await on.until(on.all_alive, "n3 is back", 60)
             await on.until(lambda: settled(on), "its rooms are home again", 60)
-            assert seen(on) == await told(on)
-            assert {n for n, (node, _) in seen(on).items() if node == N3} == set(mine)
+            assert rooms_in_view(on) == await rooms_from_api(on)
+            assert {n for n, (node, _) in rooms_in_view(on).items() if node == N3} == set(mine)
             back = [f for f in on.view.rooms.latest_moves.values() if f.to == N3]
             assert {f.room for f in back} == set(mine)
             assert all(f.kind == "handoff" and f.ended and f.lost_us >= 0 for f in back)

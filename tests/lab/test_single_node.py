@@ -15,5 +15,5 @@ def test_only_a_single_node_cluster_uses_one_replica(nodes: int, copies: int) ->
     start = NodeStart(
         NodeId("n1"), "data", "lab", "demo", here, here, replicas=replication_factor_for(nodes)
     ).command_line()
-    told = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3
-    assert told == copies
+    configured = int(start[start.index("--replicas") + 1]) if "--replicas" in start else 3
+    assert configured == copies

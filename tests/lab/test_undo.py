@@ -17,10 +17,10 @@ async def test_latest_action_is_undone_first() -> None:
     history.push(inverse("start n1 again"))
     history.push(inverse("resume n2"))
     assert history.label() == "resume n2"
-    said: list[str] = []
+    messages: list[str] = []
     while (popped := history.pop()) is not None:
-        said.append(await popped.apply())
-    assert said == ["resume n2", "start n1 again"]
+        messages.append(await popped.apply())
+    assert messages == ["resume n2", "start n1 again"]
     assert history.label() == ""
 
 

@@ -1,4 +1,4 @@
-"""The wording of the local cluster's errors, undo labels and reports of lost writes."""
+"""Tests that pin the text of the local cluster's errors, undo labels and reports of lost writes."""
 
 from __future__ import annotations
 

@@ -100,7 +100,8 @@ async def test_failing_node_is_temporarily_avoided() -> None:
     board.broken["n2"] = "refused"
     workload = new_workload(board, [], avoid_us=60_000_000)
     workload.start()
-    # Wait for many writes, because a busy machine starts many before n2 rejects the first.
+    # On a busy machine, many writes start before the workload learns that n2 is failing. Wait
+    # until those writes are a small part of the total.
     await until(lambda: workload.acknowledged >= 3 * workload.options.in_flight_max)
     await workload.stop()
     assert workload.failed == 0

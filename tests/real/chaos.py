@@ -22,7 +22,7 @@ from cluster.values.typed_records import type_and_value
 
 Kind = Literal["kill", "pause", "cut", "partition", "isolate", "wipe"]
 LASTS_S: Final[dict[Kind, tuple[float, float]]] = {
-    "kill": (1.0, 11.0),  # Sometimes exceeds evict_after, so the node is evicted.
+    "kill": (1.0, 11.0),  # The longest outages make the cluster remove the node from the ring.
     "pause": (0.5, 6.0),
     "cut": (2.0, 6.0),
     "partition": (2.0, 11.0),
@@ -74,11 +74,11 @@ class Counting:
         self._clients: dict[str, PeerClient] = {}
         self._presses: set[asyncio.Task[None]] = set()
 
-    async def run(self, doors: Sequence[NodeAddresses]) -> None:
+    async def run(self, nodes: Sequence[NodeAddresses]) -> None:
         """Send increments until cancelled."""
         while True:
-            door = doors[self._random.randrange(len(doors))]
-            press = asyncio.create_task(self._press(door, self._random.randrange(COUNTERS)))
+            node = nodes[self._random.randrange(len(nodes))]
+            press = asyncio.create_task(self._press(node, self._random.randrange(COUNTERS)))
             self._presses.add(press)
             press.add_done_callback(self._presses.discard)
             await asyncio.sleep(self._period_s)
@@ -96,10 +96,10 @@ class Counting:
         for client in self._clients.values():
             await client.close()
 
-    async def read(self, door: NodeAddresses, which: int) -> int:
+    async def read(self, node: NodeAddresses, which: int) -> int:
         """Read a counter with a quorum of R replicas."""
-        answer = await self._client(door).get(_key(which))
-        assert isinstance(answer, ReadResponse), f"{door.name} does not read {which}: {answer}"
+        answer = await self._client(node).get(_key(which))
+        assert isinstance(answer, ReadResponse), f"{node.name} does not read {which}: {answer}"
         found = type_and_value(answer.versions)
         if found is None:
             return 0
@@ -108,8 +108,8 @@ class Counting:
         assert isinstance(value, int)
         return value
 
-    async def _press(self, door: NodeAddresses, which: int) -> None:
-        answer = await self._client(door).update(_key(which), CounterAdd(1))
+    async def _press(self, node: NodeAddresses, which: int) -> None:
+        answer = await self._client(node).update(_key(which), CounterAdd(1))
         if isinstance(answer, Refusal) or answer.outcome == "not written":
             self.refused += 1
         elif answer.outcome == "ok":
@@ -117,11 +117,11 @@ class Counting:
         else:
             self.maybe[which] += 1
 
-    def _client(self, door: NodeAddresses) -> PeerClient:
-        client = self._clients.get(door.gossip)
+    def _client(self, node: NodeAddresses) -> PeerClient:
+        client = self._clients.get(node.gossip)
         if client is None:
-            client = PeerClient(door.gossip, cluster=self._cluster, timeout_s=PATIENCE_S)
-            self._clients[door.gossip] = client
+            client = PeerClient(node.gossip, cluster=self._cluster, timeout_s=PATIENCE_S)
+            self._clients[node.gossip] = client
         return client
 
 

@@ -13,7 +13,7 @@ from time import time_ns
 
 PERIOD_S = 0.02
 STALL_US = 150_000
-"""An fsync that takes this long can explain a missing acknowledgement."""
+"""Minimum duration of an fsync that counts as a disk stall, in microseconds."""
 
 
 class DiskWatch:
@@ -21,7 +21,7 @@ class DiskWatch:
 
     def __init__(self) -> None:
         self.stalls: list[tuple[int, int]] = []
-        """(begin, end) in microseconds since 1970."""
+        """The start and end time of each slow fsync, in microseconds since 1970."""
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 

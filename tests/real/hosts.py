@@ -85,12 +85,12 @@ class Hosts:
 
     def start(self, name: str, *command: str, log: Path) -> subprocess.Popen[bytes]:
         """Start a program in a namespace."""
-        with log.open("ab") as said:
+        with log.open("ab") as output:
             return subprocess.Popen(
                 ("ip", "netns", "exec", name, *command),
                 stdin=subprocess.DEVNULL,
-                stdout=said,
-                stderr=said,
+                stdout=output,
+                stderr=output,
             )
 
     def container(self, host: int, ports: dict[int, int]) -> str:
@@ -182,7 +182,7 @@ class Hosts:
 STARTED_WITHIN_S: Final = 90.0
 """Seconds to wait for a node to start, which can take half a minute on a busy machine."""
 READS: Final = 30
-"""Maximum reads, one per second, of a key whose owners are still receiving partitions."""
+"""Maximum number of attempts to read a key, one per second, while the cluster is rebalancing."""
 
 
 class Clients:
@@ -255,7 +255,7 @@ class Clients:
 
 
 class HostedCluster(Clients):
-    """A node on each host, and clients that write to every node."""
+    """A cluster with one node in each network namespace, and clients that write to every node."""
 
     def __init__(self, hosts: Hosts, data: Path, profile: str) -> None:
         super().__init__([Address(f"{address}:7500") for address in hosts.addresses])
@@ -268,7 +268,7 @@ class HostedCluster(Clients):
         return (sys.executable, "-m", "cluster")
 
     def start(self, host: int, *options: str, where: str = "") -> subprocess.Popen[bytes]:
-        """Start a host's node; `options` come last and so replace the usual ones."""
+        """Start the node on a host. The command-line `options` override the default options."""
         here = self.hosts.addresses[host]
         return self.hosts.start(
             where or self.hosts.names[host],

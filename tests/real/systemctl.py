@@ -18,7 +18,7 @@ from time import sleep
 
 
 def service(name: str) -> tuple[list[str], dict[str, str]]:
-    """The command and the environment of a unit."""
+    """Return the command line and the environment variables of a systemd unit."""
     text = Path(f"/etc/systemd/system/{name}.service").read_text("utf-8")
     environment: dict[str, str] = {}
     lines: list[str] = []

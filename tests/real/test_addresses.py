@@ -53,36 +53,36 @@ def test_node_behind_mapped_ports_is_a_normal_member(tmp_path: Path) -> None:
         cluster = HostedCluster(hosts, tmp_path, "demo")
         inner = hosts.container(2, {17_400: 7_400, 17_500: 7_500})
         outside = hosts.addresses[2]
-        told = ("--advertise", f"{outside}:17400", "--advertise-window", f"{outside}:17500")
+        advertise = ("--advertise", f"{outside}:17400", "--advertise-window", f"{outside}:17500")
         seed = ("--join", f"{hosts.addresses[0]}:7400")
         cluster.windows[2] = Address(f"{outside}:17500")
         with ended(
             cluster.start(0),
             cluster.start(1),
-            cluster.start(2, *ANYWHERE, *told, *seed, where=inner),
+            cluster.start(2, *ANYWHERE, *advertise, *seed, where=inner),
         ):
             hosts.from_hub(play)
 
 
 @needs_hosts
 def test_host_names_can_resolve_late_and_change_their_addresses(tmp_path: Path) -> None:
-    def told(**more: str) -> None:
+    def set_names(**more: str) -> None:
         hosts.name(**{f"h{n}": address for n, address in enumerate(hosts.addresses, 1)}, **more)
 
     async def play() -> None:
         async with cluster:
             await asyncio.sleep(2)
-            told(all=hosts.addresses[0])
+            set_names(all=hosts.addresses[0])
             await until_whole(cluster, STARTED_WITHIN_S)
         hosts.move(1, "10.99.0.22")
-        told(all=hosts.addresses[0])
+        set_names(all=hosts.addresses[0])
         cluster.windows[1] = Address("10.99.0.22:7500")
         async with cluster:
             await until_whole(cluster, STARTED_WITHIN_S)
 
     with Hosts(3) as hosts:
         cluster = HostedCluster(hosts, tmp_path, "demo")
-        told()
+        set_names()
         nodes = [
             cluster.start(host, *ANYWHERE, "--advertise", f"h{host + 1}:7400", "--join", "all:7400")
             for host in range(3)

@@ -43,7 +43,7 @@ async def test_chaos_loses_no_acknowledged_answer() -> None:
         counting = Counting(on.lab.cluster, 10.0, random)
         pressing = asyncio.create_task(counting.run(on.lab.addresses()))
         try:
-            await _hurt(on, acts)
+            await _inject_faults(on, acts)
             pressing.cancel()
             await _judge(on, counting)
         finally:
@@ -52,7 +52,7 @@ async def test_chaos_loses_no_acknowledged_answer() -> None:
             await counting.close()
 
 
-async def _hurt(on: Stage, acts: list[Act]) -> None:
+async def _inject_faults(on: Stage, acts: list[Act]) -> None:
     """Inject each fault in turn, heal it, and wait for recovery."""
     began = monotonic()
     for act in acts:
@@ -115,13 +115,13 @@ async def _unequal(on: Stage, since: int) -> list[str]:
     found: list[str] = []
     for name, window in on.lab.http_addresses_by_node().items():
         async with HttpApiClient(window) as client:
-            _, said = await client.snapshot()
+            _, state = await client.snapshot()
         found += [
             f"{name} and {each.peer}: {each}"
-            for each in said.trees
+            for each in state.trees
             if each.shared and (each.at <= since or not each.clean)
         ]
-        found += [f"{name} compares with nobody"] if not said.trees else []
+        found += [f"{name} compares with nobody"] if not state.trees else []
     return found
 
 
@@ -137,10 +137,10 @@ async def _judge(on: Stage, counting: Counting) -> None:
         f"{sum(counting.acknowledged)} presses acknowledged, {sum(counting.maybe)} unknown, "
         f"{counting.refused} refused"
     )
-    for door in on.lab.addresses():
+    for node in on.lab.addresses():
         for which in range(COUNTERS):
             least = counting.acknowledged[which]
-            value = await counting.read(door, which)
+            value = await counting.read(node, which)
             assert least <= value <= least + counting.maybe[which], (which, value, least)
     assert audit.unreadable == ()
     assert audit.checked >= 1_000
@@ -151,6 +151,6 @@ async def _hints(on: Stage) -> int:
     kept = 0
     for window in on.lab.http_addresses_by_node().values():
         async with HttpApiClient(window) as client:
-            _, said = await client.snapshot()
-        kept += sum(depth.count for depth in said.hints)
+            _, state = await client.snapshot()
+        kept += sum(depth.count for depth in state.hints)
     return kept

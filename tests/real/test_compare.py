@@ -85,7 +85,7 @@ def test_an_interrupt_leaves_no_process_and_no_directory(tmp_path: Path) -> None
     while not list(tmp_path.glob("masterless-*/n5/*")) and time.monotonic() < until:
         time.sleep(0.05)  # Wait for the five processes to start.
     process.send_signal(signal.SIGINT)
-    _, told = process.communicate(timeout=30)
+    _, error_output = process.communicate(timeout=30)
     assert process.returncode == 130
-    assert "Traceback" not in told
+    assert "Traceback" not in error_output
     assert list(tmp_path.iterdir()) == []

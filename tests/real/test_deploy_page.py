@@ -40,7 +40,7 @@ exec ip netns exec {prefix}${{host#n}} unshare --uts sh -c '
 
 
 def block(start: str, language: str = "sh") -> str:
-    """Return the page's code block that begins with `start`."""
+    """Return the deployment guide's code block that begins with `start`."""
     found = re.findall(
         rf"^```{language}\n({re.escape(start)}.*?)^```$", PAGE, re.MULTILINE | re.DOTALL
     )
@@ -49,13 +49,13 @@ def block(start: str, language: str = "sh") -> str:
 
 
 class PageHosts:
-    """Hosts n1, n2... with the page's prerequisites: name resolution and the program."""
+    """Test hosts n1, n2 and so on, which resolve each other's names and have masterless installed."""
 
     def __init__(self, hosts: Hosts, path: Path) -> None:
         self.hosts = hosts
         self.names = [f"n{number}" for number in range(1, len(hosts.names) + 1)]
         self.here = path / "here"
-        """The working directory of the page's commands."""
+        """The working directory in which the commands of the deployment guide run."""
         self._files = path / "files"
         self._programs = path / "programs"
         self.here.mkdir()
@@ -85,7 +85,7 @@ class PageHosts:
         (self._programs / name).chmod(0o755)
 
     def run(self, host: str, commands: str) -> str:
-        """Run commands from the page on a host."""
+        """Run shell commands from the deployment guide on a test host."""
         done = subprocess.run(
             (self._programs / "ssh", host, commands),
             cwd=self.here,
@@ -187,17 +187,17 @@ def test_compose_and_kubernetes_commands_are_valid() -> None:
     for name, service in compose["services"].items():
         assert service["hostname"] == name
         command = service["command"][-1].removeprefix("exec ").replace("$$HOSTNAME", name)
-        told = options(command)
-        assert (told.name, told.advertise, told.keep_places) == (name, f"{name}:7400", True)
-        assert f"{told.data}" in service["volumes"][0]
+        parsed = options(command)
+        assert (parsed.name, parsed.advertise, parsed.keep_places) == (name, f"{name}:7400", True)
+        assert f"{parsed.data}" in service["volumes"][0]
 
     _, pods, _ = yaml.safe_load_all(block("apiVersion: v1", "yaml"))
     template = pods["spec"]["template"]["spec"]
     (node,) = template["containers"]
-    told = options(" ".join(node["command"]).replace("$(POD_NAME)", "masterless-0"))
-    assert told.advertise == "masterless-0.masterless:7400"
-    assert not told.keep_places
+    parsed = options(" ".join(node["command"]).replace("$(POD_NAME)", "masterless-0"))
+    assert parsed.advertise == "masterless-0.masterless:7400"
+    assert not parsed.keep_places
     from cluster.config import PROFILES
 
-    profile = next(each for each in PROFILES.values() if each.profile == told.profile)
+    profile = next(each for each in PROFILES.values() if each.profile == parsed.profile)
     assert template["terminationGracePeriodSeconds"] > profile.data.drain_max_us / 1e6 + 10

@@ -22,7 +22,7 @@ ROUNDS = {
     "etcd": ("kill,kill", "split"),
     "couchdb": ("maintenance,kill", "full-disk"),
 }
-"""The faults of each round, by system."""
+"""The faults to inject in each round, keyed by the name of the system under test."""
 
 
 def command(system: str, output: Path, *options: str) -> list[str]:

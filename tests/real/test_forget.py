@@ -1,4 +1,4 @@
-"""Tests that a forgotten node is removed and that its old data directory is rejected."""
+"""Tests that `forget` removes a node permanently, and that its old data directory is rejected."""
 
 from __future__ import annotations
 

@@ -34,15 +34,15 @@ class Rig:
 
     def seen(self, name: NodeId) -> list[str]:
         """Return a node's process states and faults, in order."""
-        said: list[str] = []
+        reported: list[str] = []
         for fact in self.facts:
             payload = fact.payload
             if isinstance(payload, ProcessObserved) and payload.subject == name:
-                said.append(payload.state)
+                reported.append(payload.state)
             elif isinstance(payload, FaultInjected | FaultHealed) and payload.subject == name:
                 ended = isinstance(payload, FaultHealed)
-                said.append(f"{payload.kind} healed" if ended else payload.kind)
-        return said
+                reported.append(f"{payload.kind} healed" if ended else payload.kind)
+        return reported
 
 
 @pytest.fixture
@@ -102,10 +102,10 @@ async def test_node_restarts_on_new_ports_if_its_ports_are_taken(rig: Rig) -> No
     before = rig.lab.nodes.process(N2).ready
     await rig.lab.kill(N2)
     host, _, port = before.window.rpartition(":")
-    with socket.socket() as stranger:
-        stranger.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        stranger.bind((host, int(port)))
-        stranger.listen()
+    with socket.socket() as other_program:
+        other_program.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        other_program.bind((host, int(port)))
+        other_program.listen()
         await rig.lab.restart(N2)
         after = rig.lab.nodes.process(N2).ready
     assert after.window != before.window
@@ -195,8 +195,8 @@ async def test_demo_audits_every_answer_after_a_recovery() -> None:
 @pytest.mark.slow
 async def test_a_wiped_node_starts_again_with_its_name_and_an_empty_disk(rig: Rig) -> None:
     slot = rig.lab.nodes.get(N2)
-    said = await rig.lab.wipe(N2)
-    assert N2 in said
+    reported = await rig.lab.wipe(N2)
+    assert N2 in reported
     assert not slot.data.exists()
     assert N2 in rig.lab.next_undo_label()
     await rig.lab.undo()

@@ -23,7 +23,9 @@ COMMAND = [sys.executable, str(Path(__file__).parents[2] / "masterless.py")]
 
 @contextmanager
 def up(tmp: Path, *words: str) -> Generator[tuple[subprocess.Popen[bytes], list[dict[str, Any]]]]:
-    """Run `masterless up` with temporary files in `tmp`, and yield it with its ready lines."""
+    """Run `masterless up` with temporary files in `tmp`. Yield the process and the JSON object
+    that it printed for each started node.
+    """
     # Under nohup, the child process would inherit an ignored SIGHUP.
     hangup = signal.signal(signal.SIGHUP, signal.SIG_DFL)
     try:

@@ -1,4 +1,4 @@
-"""`--restored` on real nodes: it accepts a rejected data directory, and the node catches up."""
+"""Tests that `--restored` lets a real node start from an outdated data directory and catch up."""
 
 from __future__ import annotations
 

@@ -23,7 +23,7 @@ def require(*installed: bool) -> None:
 
 
 def run_cases(file: str) -> int:
-    # The relays' threads and sockets end with the namespaces.
+    # The TCP relays leave threads and sockets open until exit, so disable the warnings about them.
     command = [sys.executable, "-m", "pytest", "-p", "no:unraisableexception", "--tb=short"]
     return run_isolated([*command, ROOT / "tests/bench/routes" / file])
 

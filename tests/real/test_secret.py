@@ -181,7 +181,7 @@ def test_secret_rotates_while_a_node_is_paused_and_other_secrets_are_rejected(
         for lines in (f"{OLD}\n{NEW}\n", f"{NEW}\n{OLD}\n"):
             for node in (n1, n2):
                 node.secret.write_text(lines)
-            sleep(0.6)  # Nodes check the file with each periodic report.
+            sleep(0.6)  # Wait for the nodes to reload the secret file.
         until(lambda: n1.ask("/kv/meanwhile", b"2")[0] in (200, 201))
         os.kill(n3.process.pid, signal.SIGCONT)
         until(lambda: all(node.alive() == names for node in nodes))
@@ -189,12 +189,12 @@ def test_secret_rotates_while_a_node_is_paused_and_other_secrets_are_rejected(
 
         for node in (n3, n1, n2):
             node.secret.write_text(f"{NEW}\n")
-        stranger = RunningNode(tmp_path, "n4", OTHER, (n1.ready["gossip"],))
-        nodes.append(stranger)
-        until(lambda: "masterless: n4: 127.0.0.1 " in stranger.said.read_text())
-        until(lambda: bool(json.loads(stranger.ask("/snapshot")[1])["payload"]["other_secrets"]))
+        outsider = RunningNode(tmp_path, "n4", OTHER, (n1.ready["gossip"],))
+        nodes.append(outsider)
+        until(lambda: "masterless: n4: 127.0.0.1 " in outsider.said.read_text())
+        until(lambda: bool(json.loads(outsider.ask("/snapshot")[1])["payload"]["other_secrets"]))
         until(lambda: all(node.alive() == names for node in (n1, n2, n3)))
-        assert stranger.alive() == {"n4"}
+        assert outsider.alive() == {"n4"}
         until(lambda: n3.ask("/kv/before") == (200, b"1"))
     finally:
         for node in nodes:

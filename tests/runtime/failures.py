@@ -1,4 +1,4 @@
-"""Assertions about classified errors, and the invalid options that several tests start a node with."""
+"""Helpers that check an exception's error code, and a shared list of invalid node options."""
 
 from __future__ import annotations
 
@@ -52,4 +52,4 @@ INVALID_OPTIONS: Final[list[tuple[dict[str, Any], str, str]]] = [
     ({"join": ("127.0.0.1",)}, "bad-address", "HOST:PORT"),
     ({"join": ("127.0.0.1:0",)}, "bad-address", "HOST:PORT"),
 ]
-"""Changes to valid `NodeOptions`, each with the error code and a string that the message contains."""
+"""Invalid node options, each with the expected error code and a part of the expected message."""

@@ -1,4 +1,6 @@
-"""Tests that the driver performs effects in order and stops at the first internal error."""
+"""Tests that the driver performs the I/O that a node's state machine requests in order, and stops
+at the first internal error.
+"""
 
 from __future__ import annotations
 
@@ -218,7 +220,7 @@ async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("request_", "told"),
+    ("request_", "expected"),
     [
         (UpdateRequest(b"k", CounterAdd(1)), "maybe written"),
         (PutRequest(b"k", b"v"), "maybe written"),
@@ -227,7 +229,7 @@ async def test_open_requests_fail_when_the_node_halts(tmp_path: Path) -> None:
     ],
 )
 async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
-    tmp_path: Path, request_: Request, told: str
+    tmp_path: Path, request_: Request, expected: str
 ) -> None:
     def outcome(answer: object) -> str:
         return answer.outcome if isinstance(answer, WriteResponse) else getattr(answer, "error", "")
@@ -239,7 +241,7 @@ async def test_halt_makes_pending_writes_unknown_and_rejects_later_ones(
         asking = asyncio.ensure_future(driver.request(request_))
         await soon(lambda: driver.machine.of(Requested))
         driver.feed(ProcessMeasured(0, 0))
-        assert outcome(await asking) == told
+        assert outcome(await asking) == expected
         assert outcome(await driver.request(request_)) == "stopped"
 
 

@@ -1,4 +1,4 @@
-"""Tests of the fact log: independent observers, resumption and reporting of lost facts."""
+"""Tests of a node's event log: independent readers, resuming, and reporting of missed events."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def fact(seq: int) -> Fact:
 
 
 class FakeNode:
-    """A fake node that numbers its facts. A snapshot has the number of the last fact."""
+    """A fake node that emits numbered events. A snapshot has the number of the latest event."""
 
     def __init__(self, facts_max: int) -> None:
         self.name = N1
@@ -70,10 +70,10 @@ async def test_slow_observer_gets_the_number_of_lost_facts() -> None:
     node.emit(5)
     observer = FactLogReader(node, (EPOCH, 3))
     assert [f.seq for f in await observer.read(1)] == [4]
-    node.emit(20)  # Emits facts 6 to 25, of which the log retains 18 to 25.
+    node.emit(20)  # This emits events 6 to 25, of which the log retains 18 to 25.
     lost, snapshot = await observer.read(100)
     assert snapshot.seq == 25
-    assert lost.payload == FactsLost(21)  # The gap covers facts 5 to 25.
+    assert lost.payload == FactsLost(21)  # The reader missed events 5 to 25.
     assert lost.seq == 25
     node.emit(1)
     assert [f.seq for f in await observer.read(100)] == [26]
@@ -101,17 +101,17 @@ async def test_resuming_from_an_unknown_position_starts_with_a_snapshot() -> Non
 
 
 async def test_the_log_is_exact_at_every_size() -> None:
-    for said in range(20):
+    for emitted in range(20):
         node = FakeNode(7)
-        node.emit(said)
-        for since in range(said + 1):
+        node.emit(emitted)
+        for since in range(emitted + 1):
             observer = FactLogReader(node, (EPOCH, since))
-            if since == said:
+            if since == emitted:
                 continue
             seqs = [f.seq for f in await observer.read(100)]
-            kept = list(range(max(1, said - 6), said + 1))
+            kept = list(range(max(1, emitted - 6), emitted + 1))
             if since + 1 in kept:
-                assert seqs == list(range(since + 1, said + 1))
+                assert seqs == list(range(since + 1, emitted + 1))
             else:
                 assert len(seqs) == 2
 

@@ -15,10 +15,10 @@ def fact(seq: int, payload: Payload | None = None) -> Fact:
 
 def test_appended_facts_are_read_back() -> None:
     record = IncidentFacts(10)
-    said = [fact(seq) for seq in range(1, 8)]
-    for each in said:
+    emitted = [fact(seq) for seq in range(1, 8)]
+    for each in emitted:
         record.append(each)
-    assert record.read() == said
+    assert record.read() == emitted
 
 
 def test_irrelevant_fact_is_not_kept() -> None:

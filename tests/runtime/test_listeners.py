@@ -15,7 +15,7 @@ def item(number: int, topic: str = "news", size: int = 1) -> BroadcastItem:
 
 
 class Subscribers:
-    """Subscribers, and the subscriber counts that were reported to the node."""
+    """A node's topic subscribers, with a record of how many remained after each unsubscribe."""
 
     def __init__(self, **bounds: int) -> None:
         self.reported: list[tuple[str, int]] = []
@@ -83,7 +83,7 @@ async def test_active_subscriber_loses_nothing_in_a_catch_up_burst() -> None:
         found += await numbers(listener)
     assert found == list(range(600))
     subscribers.publish(*range(700))
-    # The queue limit `kept_max` also applies to a burst of messages.
+    # Even during a burst, the queue holds at most 600 messages, so 100 of the 700 are dropped.
     assert (await listener.read())[0] == 100
 
 

@@ -50,8 +50,8 @@ def test_warnings_go_to_stderr_and_all_lines_go_to_the_file(
         LOG.info("n2 is alive")
         LOG.warning("the secret is wrong")
     assert capsys.readouterr().err == "masterless: n1: the secret is wrong\n"
-    told, warned = (line.split("  ") for line in path.read_text().splitlines())
-    assert told[1:] == ["n1", "n2 is alive"]
+    info, warned = (line.split("  ") for line in path.read_text().splitlines())
+    assert info[1:] == ["n1", "n2 is alive"]
     assert warned[1:] == ["n1", "the secret is wrong"]
 
 

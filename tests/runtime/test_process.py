@@ -159,7 +159,9 @@ def test_sigterm_exits_with_0_and_frees_the_ports(tmp_path: Path) -> None:
 
 @pytest.fixture(scope="module")
 def guarded_run(tmp_path_factory: pytest.TempPathFactory) -> tuple[int, dict[str, Any], list[str]]:
-    """The exit status, ready line and log of a node with `--exit-on-eof` whose input was closed."""
+    """Run a node with `--exit-on-eof`, and close its standard input. Return its exit status, the
+    JSON that it printed at startup, and its log.
+    """
     path = tmp_path_factory.mktemp("guarded")
     log = path / "n1.log"
     with node(path, "--stdin-guard", "--log", str(log)) as (process, ready):
@@ -235,9 +237,9 @@ def test_exposed_node_warns_once_about_missing_authentication(
 ) -> None:
     with node_log("n1", None):
         warn_if_unauthenticated(replace(NodeOptions(name="n1", data="d", public=True), **options))
-    said = capsys.readouterr().err
-    assert sorted(re.findall(r"--[\w-]+|[\d.]+:\d+", said)) == sorted(says)
-    assert said.count("\n") == bool(says)
+    stderr = capsys.readouterr().err
+    assert sorted(re.findall(r"--[\w-]+|[\d.]+:\d+", stderr)) == sorted(says)
+    assert stderr.count("\n") == bool(says)
 
 
 def test_ctrl_c_during_event_loop_creation_prevents_the_start() -> None:

@@ -1,4 +1,4 @@
-"""Resource limits and durable writes, with the behaviour of macOS imitated."""
+"""Tests of resource limits and fsync, with mocks that imitate the system calls of macOS."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The wording of start-up errors, store errors, log lines and transport messages."""
+"""Tests that pin the text of start-up errors, store errors, log lines and transport messages."""
 
 from __future__ import annotations
 

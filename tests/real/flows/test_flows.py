@@ -77,8 +77,8 @@ async def flooded(way: Way) -> AsyncGenerator[Flooded]:
     try:
         await on.start()
         flood = Flooded(on, way)
-        doors = on.view.nodes
-        address = next(n.window for n in doors.values() if n.name == "n2")
+        nodes = on.view.nodes
+        address = next(n.window for n in nodes.values() if n.name == "n2")
         async with HttpApiClient(Address(address)) as client:
             declared = await client.send("POST", "/flows", body=spec(way))
             assert declared.status == 200, declared.body

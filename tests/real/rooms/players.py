@@ -35,12 +35,12 @@ class Room:
 
 
 class Players:
-    """The clients of a set of rooms."""
+    """A load generator whose clients submit answers to quiz rooms (stateful actors)."""
 
     def __init__(
-        self, doors: Callable[[], tuple[NodeAddresses, ...]], cluster: str, seed: int
+        self, addresses: Callable[[], tuple[NodeAddresses, ...]], cluster: str, seed: int
     ) -> None:
-        self._doors = doors
+        self._addresses = addresses
         self._cluster = cluster
         self._rng = Random(seed)
         self._clients: dict[str, PeerClient] = {}
@@ -55,15 +55,15 @@ class Players:
         """Event that is set whenever an answer is acknowledged."""
 
     def _client(self) -> PeerClient:
-        door = self._rng.choice(self._doors())
-        client = self._clients.get(door.gossip)
+        node = self._rng.choice(self._addresses())
+        client = self._clients.get(node.gossip)
         if client is None:
-            client = PeerClient(door.gossip, cluster=self._cluster, timeout_s=6)
-            self._clients[door.gossip] = client
+            client = PeerClient(node.gossip, cluster=self._cluster, timeout_s=6)
+            self._clients[node.gossip] = client
         return client
 
     async def say(self, room: Room, message: dict[str, Any], tries: int = 4) -> Any:
-        """Make one call with failover, and return the reply or the last `Refusal`."""
+        """Send a message to a quiz room, with retries. Return the reply or the last error."""
         body = json.dumps(message).encode()
         return await self._call(room, RoomRequest(room.name, "call", body, again=True), tries)
 
@@ -80,15 +80,15 @@ class Players:
         return answer
 
     async def open(self, count: int) -> float:
-        """Open the rooms, and return the elapsed seconds."""
+        """Create `count` quiz rooms, and return the elapsed seconds."""
         gate = asyncio.Semaphore(OPENING)
         loop = asyncio.get_running_loop()
         began = loop.time()
 
         async def one(room: Room) -> None:
             async with gate:
-                said = await self._call(room, RoomRequest(room.name, "open", b"{}"), 10)
-                assert not isinstance(said, Refusal), said
+                result = await self._call(room, RoomRequest(room.name, "open", b"{}"), 10)
+                assert not isinstance(result, Refusal), result
 
         self.rooms = [Room(f"room-{i}") for i in range(1, count + 1)]
         await asyncio.gather(*map(one, self.rooms))
@@ -123,12 +123,12 @@ class Players:
                     return
                 answer = {"player": player, "question": number, "choice": 0}
                 began = loop.time()
-                said = await self.say(room, {"answer": answer})
-                if isinstance(said, Refusal):
+                result = await self.say(room, {"answer": answer})
+                if isinstance(result, Refusal):
                     self.failed += 1
-                    self.why[said.error] = self.why.get(said.error, 0) + 1
+                    self.why[result.error] = self.why.get(result.error, 0) + 1
                     room.unknown[player] = room.unknown.get(player, 0) + 1
-                elif "late" in said:
+                elif "late" in result:
                     self.failed += 1
                     self.why["late"] = self.why.get("late", 0) + 1
                 else:
@@ -145,12 +145,12 @@ class Players:
 
         async def one(room: Room) -> None:
             async with gate:
-                said = await self.say(room, {"scores": {}}, 20)
-            if isinstance(said, Refusal):
-                wrong.append(f"{room.name}: {said}")
+                result = await self.say(room, {"scores": {}}, 20)
+            if isinstance(result, Refusal):
+                wrong.append(f"{room.name}: {result}")
                 return
             for player, count in sorted(room.acknowledged.items()):
-                score = said["scores"].get(player, 0) // POINTS
+                score = result["scores"].get(player, 0) // POINTS
                 if not count <= score <= count + room.unknown.get(player, 0):
                     wrong.append(f"{room.name}: {player} has {score} of {count}")
 
@@ -158,7 +158,7 @@ class Players:
         return sorted(wrong)
 
     async def serving_after(self, rooms: list[Room]) -> list[float]:
-        """Call the rooms concurrently, and return the seconds until each responded."""
+        """Send a request to each quiz room concurrently, and return the latencies in seconds."""
         loop = asyncio.get_running_loop()
         began = loop.time()
 

@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real"
 
 @asynccontextmanager
 async def show(rooms: int) -> AsyncGenerator[tuple[Stage, Players]]:
-    """Start five nodes with rooms and eight clients."""
+    """Start five nodes, create `rooms` quiz rooms, and run eight clients that submit answers."""
     async with stage(5, answers_per_s=20) as on:
         players = Players(on.lab.addresses, on.lab.cluster, seed=7)
         await players.open(rooms)
@@ -30,7 +30,7 @@ async def show(rooms: int) -> AsyncGenerator[tuple[Stage, Players]]:
 
 
 async def more(players: Players, answers: int) -> None:
-    """Wait until `answers` more answers are acknowledged."""
+    """Wait until the cluster has acknowledged the given number of additional quiz answers."""
     wanted = players.answered + answers
     async with asyncio.timeout(60):
         while players.answered < wanted:

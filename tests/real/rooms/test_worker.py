@@ -1,5 +1,5 @@
-"""Tests on a real node of failures in user-defined room code that can be contained only by running
-the code in a separate process.
+"""Tests that a real node survives crashes and hangs in user-defined actors (rooms), which it runs
+in a separate worker process.
 """
 
 from __future__ import annotations

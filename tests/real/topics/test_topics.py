@@ -1,4 +1,4 @@
-"""Tests of the cost of one message to 300 subscribers on five real nodes."""
+"""Tests of the network traffic that publishing to 300 subscribers on five real nodes causes."""
 
 from __future__ import annotations
 
@@ -110,14 +110,14 @@ async def test_broadcast_to_300_subscribers_takes_4_messages_instead_of_240() ->
             HttpApiClient(lab.http_addresses_by_node()[NodeId("n2")]) as n2,
         ):
             heard.forget()
-            said = await n2.send("POST", TOPIC, body=b"question 7")
-            assert said.status == 200
+            response = await n2.send("POST", TOPIC, body=b"question 7")
+            assert response.status == 200
             await until(lambda: heard.delivered == NODES * EACH, "all are handed it")
             await until(lambda: len(heard.frames) == NODES * EACH, "all have it")
             assert heard.sent.get("spread") == NODES - 1
             assert "deliver" not in heard.sent
             assert {frame["payload"] for _, frame in heard.frames} == {"question 7"}
-            assert {frame["number"] for _, frame in heard.frames} == {said.json()["number"]}
+            assert {frame["number"] for _, frame in heard.frames} == {response.json()["number"]}
             assert {frame["hops"] for node, frame in heard.frames if node == "n2"} == {0}
             await until(lambda: len(heard.ways) == NODES - 1, "its way is told")
             assert sum(way.subscribers for way in heard.ways) == (NODES - 1) * EACH

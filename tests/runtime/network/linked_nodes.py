@@ -24,7 +24,7 @@ def ping(sender: NodeId, number: int, *, cluster: str = "test") -> Packet:
 
 
 class Exchange:
-    """One node's sockets, with a record of every event that a driver would receive."""
+    """One node's sockets, with a record of every packet and connection event that they report."""
 
     def __init__(
         self, name: str, address: Address, keyring: Keyring | None = None, *, compound: bool = True
@@ -96,7 +96,7 @@ async def exchanges(
     """Yield started transports, ordered by address.
 
     `rings` has the keyring of each node that uses one. `compound` sets whether the nodes accept
-    `Compound` packets.
+    packets that contain several messages.
     """
     loop = asyncio.get_running_loop()
     pairs = sorted(

@@ -38,7 +38,7 @@ from tests.runtime.soon import soon
 
 STEPS_MAX = 10_000
 CHUNK_BYTES = (13, 65_536)
-"""Bytes that the relay forwards per step. The small size splits every greeting and frame."""
+"""Bytes that the relay forwards per step. The small size splits every message across reads."""
 
 
 @pytest.fixture(params=["clear", "secret"])
@@ -50,7 +50,7 @@ def keyring(request: pytest.FixtureRequest, tmp_path: Path) -> Keyring | None:
 
 
 class FakeNode:
-    """A `RequestSink` that responds to each request immediately. If `at_once` is false, the
+    """A fake node that responds to each request immediately. If `at_once` is false, the
     requests wait until a client abandons one of them.
     """
 

@@ -102,7 +102,8 @@ def test_replayed_datagrams_are_rejected_even_after_a_restart(tmp_path: Path) ->
     wire.boot(1, secrets)
     for each in recorded:
         wire.deliver(*each)
-    # Only the last datagram is accepted, because it is resent to a peer that has restarted.
+    # The replays are rejected. The last datagram can still arrive, because the sender sends it
+    # again when it learns that the receiver has restarted.
     assert set(wire.accepted) <= {(1, b"4")}
     wire.accepted.clear()
     wire.send(0, 1, b"to the new boot")

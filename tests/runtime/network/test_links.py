@@ -69,7 +69,7 @@ async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
     first, key = ReplicaRead(1, 5, b"k"), b"k"
     reads = [ReplicaRead(number, 5, key) for number in (2, 3, 4)]
     written = [ReplicaWritten(5), ReplicaWritten(6)]
-    said = [*reads, ReplicaValue(7, EMPTY), *written]
+    messages = [*reads, ReplicaValue(7, EMPTY), *written]
     async with exchanges("n1", "n2", compound=compound) as (a, b):
 
         def send(body: Message, *, traced: bool = False) -> None:
@@ -80,14 +80,14 @@ async def test_replica_messages_are_batched_only_if_the_peer_supports_it(
         await soon(lambda: b.bodies == [first])
         b.send(a, 1)
         await soon(lambda: a.numbers == [1])
-        for body in said:
+        for body in messages:
             send(body)
         send(first, traced=True)
-        shared = [Compound(tuple(reads)), said[3], Compound(tuple(written))]
-        await soon(lambda: b.bodies == [first, *(shared if compound else said), first])
+        shared = [Compound(tuple(reads)), messages[3], Compound(tuple(written))]
+        await soon(lambda: b.bodies == [first, *(shared if compound else messages), first])
         sent = a.links.sent_bytes.take_counts()
         assert sum(sent.values()) == b.bytes_in + len(b.bodies) * LENGTH_BYTES
-        assert sent.keys() == {KINDS[type(each)] for each in (first, *said)}
+        assert sent.keys() == {KINDS[type(each)] for each in (first, *messages)}
 
 
 async def test_refused_connection_is_reported_once_for_all_queued_messages() -> None:
@@ -296,7 +296,7 @@ def short_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 class SilentPeer:
-    """A peer on a real socket that sends one `Hello` on each connection and nothing else."""
+    """A peer on a real socket that completes the handshake and then never sends again."""
 
     def __init__(self, *, answers: bool) -> None:
         self.links = 0

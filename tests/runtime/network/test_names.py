@@ -60,13 +60,13 @@ async def test_changed_name_is_reported_and_an_unresolvable_name_is_not(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch, me=("10.0.0.1",), all=("10.0.0.2", "10.0.0.1"))
-    told = names.Names("me:1", "me:2", ("all:1",))
-    first = await resolve_own_addresses(told, pytest.fail)
+    advertised = names.Names("me:1", "me:2", ("all:1",))
+    first = await resolve_own_addresses(advertised, pytest.fail)
     assert first == NamesChanged(
         (Address("10.0.0.1:1"), Address("10.0.0.2:1")), Address("10.0.0.1:1"), Address("10.0.0.1:2")
     )
     news: list[NamesChanged] = []
-    following = asyncio.create_task(watch_dns_changes(told, first, news.append))
+    following = asyncio.create_task(watch_dns_changes(advertised, first, news.append))
     service.hosts = {"me": ("10.0.0.3", "10.0.0.1"), "all": ()}
     await asyncio.sleep(0.05)
     assert news == []
@@ -82,14 +82,14 @@ async def test_node_waits_for_its_own_name_to_resolve_and_logs_once(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     service = NameService(monkeypatch)
-    said: list[str] = []
+    warnings: list[str] = []
     waiting = asyncio.create_task(
-        resolve_own_addresses(names.Names("me:1", "me:2", ()), said.append)
+        resolve_own_addresses(names.Names("me:1", "me:2", ()), warnings.append)
     )
-    await soon(lambda: said)
+    await soon(lambda: warnings)
     service.hosts["me"] = ("10.0.0.1",)
     assert (await waiting).gossip == "10.0.0.1:1"
-    assert len(said) == 1
+    assert len(warnings) == 1
 
 
 def test_hung_resolver_does_not_delay_shutdown(

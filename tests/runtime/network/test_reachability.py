@@ -1,4 +1,4 @@
-"""A path problem is reported only when one kind of traffic fails while another kind passes."""
+"""Tests that blocked TCP, blocked UDP or a small MTU is reported only if other traffic passes."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ def put(key: bytes, value: bytes = b"v", partition: int = 3) -> PutRecord:
 
 
 class Disk:
-    """A store, with a record of its callbacks."""
+    """A wrapper of the LMDB store that records the results that the store reports."""
 
     def __init__(self, path: Path) -> None:
         self.path = path

@@ -1,4 +1,4 @@
-"""Tests of the values of `--via` and `--map`, and of the names of pods."""
+"""Tests of parsing the tunnel options `--via` and `--map`, and of matching host names to pods."""
 
 from __future__ import annotations
 

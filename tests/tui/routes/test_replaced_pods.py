@@ -1,4 +1,4 @@
-"""Tests of how a running inspector follows pods that are replaced, with a scripted adapter."""
+"""Tests that polling a cluster through Kubernetes continues after its pods are replaced."""
 
 from __future__ import annotations
 

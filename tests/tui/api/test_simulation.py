@@ -1,4 +1,4 @@
-"""Keys, rooms and health through the public API, on a simulated cluster and on a recording."""
+"""Tests of the public Python API on a simulated cluster and on a recorded session."""
 
 from __future__ import annotations
 
@@ -144,8 +144,8 @@ def test_two_nodes_become_ready_and_survive_a_pause(architecture: ArchitectureNa
     simulation = Simulation(2, architecture=architecture)
     simulation.client().put("k", b"v")
     simulation.pause("n2")
-    # Wait long enough for an architecture with a fixed master to remove the paused node, which is
-    # its only worker.
+    # Pause n2 for so long that a cluster with a fixed master removes it, which leaves the master
+    # as the only member.
     simulation.run(4)
     simulation.resume("n2")
     simulation.wait_until_ready()
