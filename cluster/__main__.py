@@ -180,11 +180,7 @@ async def _run_with_rooms(options: NodeOptions, config: Config, *, json_errors: 
 
 
 async def _run_until_shutdown(
-    options: NodeOptions,
-    config: Config,
-    *,
-    json_errors: bool = False,
-    rooms: RoomHost | None = None,
+    options: NodeOptions, config: Config, *, json_errors: bool, rooms: RoomHost | None = None
 ) -> int:
     """Bind the sockets, start the node, run it until shutdown and return the exit status."""
     import asyncio
@@ -245,7 +241,7 @@ async def _run_until_shutdown(
     _print_ready(ready)
     if not names.all_numeric:
         tasks += [asyncio.create_task(watch_dns_changes(names, resolved, driver.on_dns_changed))]
-    failed = await _wait_for_shutdown(
+    exit_status = await _wait_for_shutdown(
         driver, shutdown, config, leaves=not options.keep_places, json_errors=json_errors
     )
     await driver.close_event_streams(FINAL_FLUSH_S)
@@ -253,7 +249,7 @@ async def _run_until_shutdown(
         task.cancel()
     await api.close()
     await driver.stop()
-    return 1 if failed else 0
+    return exit_status
 
 
 def _print_failure(kind: str, message: str) -> None:
@@ -283,8 +279,8 @@ def _log_start(options: NodeOptions, gossip_address: str, http_address: str) -> 
 
 async def _wait_for_shutdown(
     driver: Driver, shutdown: ShutdownRequests, config: Config, *, leaves: bool, json_errors: bool
-) -> bool:
-    """Wait until the node halts or a shutdown is requested, and return whether the node failed.
+) -> int:
+    """Wait until the node halts or a shutdown is requested, and return the exit status.
 
     If `leaves` is true, a signal makes the node leave the cluster gracefully before it stops.
     """
@@ -313,12 +309,12 @@ async def _wait_for_shutdown(
         reason = "timed out while leaving the cluster"
     if not driver.halted.done():
         LOG.info("stopped: %s", reason)
-        return False
+        return 0
     halt = driver.halted.result()
     LOG.log(logging.ERROR if halt.failed else logging.INFO, "stopped: %s", halt.reason)
     if halt.failed and json_errors:
         _print_failure(halt.kind, halt.reason)
-    return halt.failed
+    return 1 if halt.failed else 0
 
 
 def seeded_random(seed: int | None, name: str, purpose: str) -> Random:

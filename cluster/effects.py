@@ -241,6 +241,8 @@ class Halt(Struct, frozen=True):
 
 
 Effect = Send | SetTimer | CancelTimer | Persist | Reply | Emit | DeliverToListeners | Halt
+StoredHint = tuple[NodeId, int, bytes, int]
+"""A hint on disk, as (target, partition, key, creation time)."""
 
 
 class Records(Protocol):
@@ -278,10 +280,8 @@ class Records(Protocol):
         """Return the number of keys that are stored for a partition."""
         ...
 
-    def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
-        """Yield all stored hints as (target, partition, key, creation time). Called once at
-        startup.
-        """
+    def hints(self) -> Iterator[StoredHint]:
+        """Yield all stored hints. Called once at startup."""
         ...
 
     def meta(self, name: str) -> bytes | None:

@@ -50,6 +50,9 @@ CLEAR: Final = b"clear"
 KEY_BYTES: Final = 32
 ID_BYTES: Final = 4
 TAG_BYTES: Final = 16
+_UNENCRYPTED: Final = "does not encrypt its traffic, but this node has a cluster secret"
+_DAMAGED: Final = "sent data that cannot be decrypted with the cluster secret"
+_OTHER_SECRET: Final = "uses a different cluster secret from this node"
 
 SocketAddress = tuple[str, int]
 """A socket address, as (host, port)."""
@@ -283,23 +286,19 @@ class DatagramCipher:
         if data[:1] != DATAGRAM_MARK and self._keyring.accepts_clear:
             return data
         if data[:1] != DATAGRAM_MARK or len(data) < DATAGRAM_OVERHEAD:
-            raise SealError(
-                "does not encrypt its traffic, but this node has a cluster secret", "unencrypted"
-            )
+            raise SealError(_UNENCRYPTED, "unencrypted")
         _, secret_id, sender, receiver, counter = _HEADER.unpack_from(data)
         session = self._sessions.get((secret_id, sender))
         secret = self._keyring.find(secret_id)
         if secret is None:
             self._send_boot_id(data, address, self._keyring.first, sender)
-            raise SealError("uses a different cluster secret from this node", "other-secret")
+            raise SealError(_OTHER_SECRET, "other-secret")
         cipher = session.cipher if session is not None else secret.cipher(b"datagram", sender)
         header, sealed = data[: _HEADER.size], data[_HEADER.size :]
         try:
             plaintext = cipher.decrypt(_nonce(counter), sealed, header)
         except InvalidTag:
-            raise SealError(
-                "sent data that cannot be decrypted with the cluster secret", "damaged"
-            ) from None
+            raise SealError(_DAMAGED, "damaged") from None
         if sender == self._boot:
             raise SealError("returned a packet that this node sent", "reflected")
         if receiver != _receiver_id(self._boot, self._name) and receiver != self._boot:
@@ -468,9 +467,7 @@ class StreamCipher:
                 parts.append(cipher.decrypt(opened.to_bytes(12, "big"), record, None))
             self._opened = opened
         except (MalformedMessageError, InvalidTag):
-            raise SealError(
-                "sent data that cannot be decrypted with the cluster secret", "damaged"
-            ) from None
+            raise SealError(_DAMAGED, "damaged") from None
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
     def _read_handshake(self, data: bytes) -> bytes:
@@ -483,9 +480,7 @@ class StreamCipher:
                 return received
             if not self._dialled:
                 self._send(GREETING)  # This lets the peer report that a secret is required.
-            raise SealError(
-                "does not encrypt its traffic, but this node has a cluster secret", "unencrypted"
-            )
+            raise SealError(_UNENCRYPTED, "unencrypted")
         if len(received) < size:
             self._peer_greeting = received
             return b""
@@ -494,21 +489,16 @@ class StreamCipher:
         if secret is None:
             if not self._dialled:
                 self._send(GREETING + os.urandom(NUMBER_BYTES) + NO_SECRET)
-            raise SealError("uses a different cluster secret from this node", "other-secret")
+            raise SealError(_OTHER_SECRET, "other-secret")
         if not self._dialled:
             self._greeting = GREETING + os.urandom(NUMBER_BYTES) + secret.id
             self._send(self._greeting)
         transcript = self._greeting + greeting if self._dialled else greeting + self._greeting
-        initiator_cipher, acceptor_cipher = (
-            secret.cipher(b"dialled", transcript),
-            secret.cipher(b"accepted", transcript),
-        )
+        initiator_cipher = secret.cipher(b"dialled", transcript)
+        acceptor_cipher = secret.cipher(b"accepted", transcript)
         self._secret = secret
-        self._send_cipher, self._receive_cipher = (
-            (initiator_cipher, acceptor_cipher)
-            if self._dialled
-            else (acceptor_cipher, initiator_cipher)
-        )
+        self._send_cipher = initiator_cipher if self._dialled else acceptor_cipher
+        self._receive_cipher = acceptor_cipher if self._dialled else initiator_cipher
         return rest
 
     def _choose_secret(self, greeting: bytes) -> Secret | None:

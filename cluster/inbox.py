@@ -1,7 +1,7 @@
 """Validation and dispatch of incoming packets.
 
 The inbox drops a packet that belongs to another cluster, comes from an earlier boot of its sender,
-or refers to an invalid partition, key or member. `NodeReport.reject` counts each dropped packet.
+or refers to an invalid partition, key or member. `NodeReport` counts each dropped packet.
 Every other message goes to the component that handles its type.
 """
 
@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from typing import Final, get_args
 
 from cluster.config import Config
+from cluster.facts import DropReason
 from cluster.inputs import Received, Rejected
 from cluster.membership.founders import format_voter_options
 from cluster.membership.identity import ClusterIdentity
@@ -127,26 +128,25 @@ class Inbox:
         out, members = self.out, self.members
         if packet.cluster != self.config.cluster:
             refusal = self.identity.describe_rejection(packet)
-            self._reject_other_cluster(packet.sender or event.source, refusal, "other-cluster")
+            self._report_drop("foreign", packet.sender or event.source, refusal, "other-cluster")
             return
         sender, body = packet.sender, packet.body
         if type(body) is PushPull and members.founders.has_other_voters(body):
             peer_founders = format_voter_options(body.founders or ())
             detail = f"{sender} uses {peer_founders}, but {out.name} uses {format_voter_options(members.founders.names)}"
-            self._reject_other_cluster(sender, detail, "founders-differ")
+            self._report_drop("foreign", sender, detail, "founders-differ")
             self.view_exchange.reject_voter_mismatch(packet, body, event.source)
             return
         if packet.identity != out.identity and not self.identity.accepts(packet):
-            self._reject_other_cluster(
-                sender, self.identity.describe_rejection(packet), "other-cluster"
-            )
+            refusal = self.identity.describe_rejection(packet)
+            self._report_drop("foreign", sender, refusal, "other-cluster")
             self.view_exchange.reject_other_cluster(packet, event.source)
             return
         out.record_received(packet)
         sender_claim = members.claims.get(sender)
         if sender_claim is not None and packet.epoch < sender_claim.epoch:
             detail = f"{sender} sent a packet from an earlier boot"
-            self._reject_other_cluster(sender, detail, "earlier-epoch")
+            self._report_drop("foreign", sender, detail, "earlier-epoch")
             self.view_exchange.notify_superseded(sender_claim, event.source)
             return
         alive = sender_claim is not None and sender_claim.state is ALIVE
@@ -156,7 +156,7 @@ class Inbox:
             and sender_claim.forgotten
             and not _has_new_disk(packet, sender_claim)
         ):
-            self._reject_other_cluster(sender, f"{sender} was forgotten", "forgotten")
+            self._report_drop("foreign", sender, f"{sender} was forgotten", "forgotten")
             self.view_exchange.notify_forgotten(packet, sender_claim, event.source)
             return
         if sender:
@@ -172,8 +172,8 @@ class Inbox:
             out.set_causes(())
             MESSAGE_HANDLERS[type(message)](self, event, message)
 
-    def _reject_other_cluster(self, peer: str, detail: str, code: str) -> None:
-        self.report.count_dropped_packet(Rejected("foreign", peer, detail, code))
+    def _report_drop(self, reason: DropReason, peer: str, detail: str, code: str) -> None:
+        self.report.count_dropped_packet(Rejected(reason, peer, detail, code))
 
     def _on_membership_message(self, event: Received, body: _MembershipMessage) -> None:
         sender = event.packet.sender
@@ -229,9 +229,9 @@ class Inbox:
         sender, key, partition = packet.sender, body.key, body.partition
         if not self._validate_replica_request(partition, key, sender):
             return
-        filling = partition in self.transfers.receiving
+        receiving = partition in self.transfers.receiving
         versions, owner = self.replica.read(partition, key), self.replica.owns(partition)
-        response = ReplicaValue(body.number, versions, filling, owner)
+        response = ReplicaValue(body.number, versions, receiving, owner)
         address = self.members.claims[sender].gossip
         self.out.send(sender, address, "stream", response, traced=packet.traced, key=key)
 
@@ -245,9 +245,7 @@ class Inbox:
         config = self.config
         if 0 <= partition < config.ring.partitions and 0 < len(key) <= config.data.key_bytes_max:
             return sender in self.members.claims or self._validate_sender(sender)
-        self.report.count_dropped_packet(
-            Rejected("unknown", sender, "invalid partition or key", "out-of-range")
-        )
+        self._report_drop("unknown", sender, "invalid partition or key", "out-of-range")
         return False
 
     def _acknowledge_write(
@@ -255,9 +253,7 @@ class Inbox:
     ) -> None:
         if number == 0:
             return  # Read repairs aren't acknowledged.
-        address = self.members.address(sender)
-        response = ReplicaWritten(number, error, fence)
-        self.out.send(sender, address, "stream", response, traced=traced, key=key)
+        self.members.send(sender, ReplicaWritten(number, error, fence), traced=traced, key=key)
 
     def _on_peer_message(self, event: Received, body: _PeerMessage) -> None:
         sender = event.packet.sender
@@ -287,9 +283,7 @@ class Inbox:
                 self.reaper.on_commit(commit, sender)
             case ClientCall() | ClientAnswer():
                 detail = "a node sent a message that only clients may send"
-                self.report.count_dropped_packet(
-                    Rejected("unknown", event.source, detail, "client-message")
-                )
+                self._report_drop("unknown", event.source, detail, "client-message")
 
     def _validate_sender(self, sender: NodeId) -> bool:
         """Return whether the sender is a known member of the cluster. If the sender is unknown,
@@ -297,9 +291,7 @@ class Inbox:
         """
         if sender in self.members.claims:
             return True
-        self.report.count_dropped_packet(
-            Rejected("unknown", sender, "the sender is not a known member", "unknown-sender")
-        )
+        self._report_drop("unknown", sender, "the sender is not a known member", "unknown-sender")
         return False
 
     def _on_policy_message(self, event: Received, body: _PolicyMessage) -> None:

@@ -294,18 +294,11 @@ Request = (
     | ForgetCommand
     | TransferCommand
     | SnapshotQuery
-    | PublishCommand
-    | ScatterCommand
-    | SubscribeCommand
-    | ListenCommand
-    | TopicQuery
-    | LinksCommand
+    | BroadcastRequest
     | RoomRequest
     | RoomsQuery
     | WorkerReport
-    | FlowCommand
-    | FlowStop
-    | FlowQuery
+    | FlowRequest
 )
 
 

@@ -33,6 +33,7 @@ from cluster.values.versions import ClientContext, Context, Versions
 # These field types are shared by many messages. A packet that exceeds their limits is malformed.
 Number = Annotated[int, Meta(ge=-(2**62), le=2**62)]
 Partition = Annotated[int, Meta(ge=0, le=65_535)]
+Partitions = Annotated[tuple[Partition, ...], Meta(max_length=65_536)]
 RecordPage = Annotated[tuple[tuple[bytes, Versions], ...], Meta(max_length=65_536)]
 Hash = Annotated[int, Meta(ge=0)]
 RowIndexes = Annotated[tuple[Annotated[int, Meta(ge=0, le=65_535)], ...], Meta(max_length=65_536)]
@@ -498,9 +499,7 @@ class DrainAsk(Struct, frozen=True, array_like=True, tag=16):
     """
 
     number: Number
-    must_fetch: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
-        name="owed"
-    )
+    must_fetch: Partitions = msgspec.field(name="owed")
 
 
 class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
@@ -513,12 +512,8 @@ class DrainAnswer(Struct, frozen=True, array_like=True, tag=17):
 
     number: Number
     digest: str
-    receiving: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
-        name="unfilled"
-    )
-    must_fetch: Annotated[tuple[Partition, ...], Meta(max_length=65_536)] = msgspec.field(
-        name="owed"
-    )
+    receiving: Partitions = msgspec.field(name="unfilled")
+    must_fetch: Partitions = msgspec.field(name="owed")
 
 
 # --- anti-entropy: comparison of hash trees between owners ---------------------------------------

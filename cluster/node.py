@@ -90,7 +90,7 @@ from cluster.store.tombstones import ReapedKeys, Reaper
 from cluster.store.transfer import Transfers
 from cluster.streams.runner import Pipelines
 from cluster.streams.topics import Topics
-from cluster.undecodable import UNDECODABLE
+from cluster.undecodable import decode_or_none
 from cluster.values.members import Address, Claim, NodeId
 from cluster.values.receipts import ReceiptArchive
 from cluster.values.room_jobs import WorkerReport
@@ -117,7 +117,7 @@ class Node:
         cache = self._records = records = RecordCache(records)
         out.on_writes = cache.apply_writes
         members = self.members = Membership(out, config.membership, gossip, http_address)
-        out.piggyback = lambda room: members.rumours.take(room, len(members.claims))
+        out.piggyback = lambda free_bytes: members.rumours.take(free_bytes, len(members.claims))
         placement = self.placement = Placement(out, config, members)
         hints = self.hints = Hints(out, config.data, members, placement, records)
         self.reaped_keys = ReapedKeys(out, config.reap, records)
@@ -399,13 +399,8 @@ class Node:
         complete = tuple(sorted(self.transfers.source.complete))
         drain_status = self.drain.progress()
         drained = drain_status is not None and not drain_status.leaving
-        state = SavedState(
-            claims,
-            self.placement.ring.members,
-            complete,
-            drained,
-            tuple(sorted(self.transfers.unproven)),
-        )
+        unproven = tuple(sorted(self.transfers.unproven))
+        state = SavedState(claims, self.placement.ring.members, complete, drained, unproven)
         self._out.persist((PutMeta(SAVED_STATE, state.to_bytes()),))
 
     # --- events that affect several components ------------------------------------------------
@@ -500,25 +495,18 @@ class Node:
         self._out.reply(request_id, None)
 
     def _forget_members(self, request_id: RequestId, names: tuple[NodeId, ...]) -> None:
-        unsupported = (
-            ""
-            if self.policy.merges
-            else "members can't be forgotten in an architecture that depends on its founders"
-        )
+        unsupported = "members can't be forgotten in an architecture that depends on its founders"
         for name in names:
-            if reason := unsupported or self.members.format_forget_error(name):
+            reason = self.members.format_forget_error(name) if self.policy.merges else unsupported
+            if reason:
                 self._out.reply(request_id, Refusal(409, "not forgotten", reason))
                 return
         for name in names:
             self.members.forget(name)
 
         def on_stored(error: str) -> None:
-            refusal = Refusal(
-                503,
-                "not stored",
-                f"the change could not be saved, so a restart would undo it: {error}",
-            )
-            self._out.reply(request_id, refusal if error else None)
+            detail = f"the change could not be saved, so a restart would undo it: {error}"
+            self._out.reply(request_id, Refusal(503, "not stored", detail) if error else None)
 
         self._out.persist((), on_stored)
 
@@ -600,10 +588,7 @@ class SavedState(msgspec.Struct, frozen=True, array_like=True):
 
 def decode_saved_state(blob: bytes) -> SavedState | None:
     """Decode a stored `SavedState`, or return None if it is corrupt."""
-    try:
-        return msgspec.msgpack.decode(blob, type=SavedState)
-    except UNDECODABLE:
-        return None
+    return decode_or_none(blob, SavedState)
 
 
 def create_policy(

@@ -69,7 +69,7 @@ class Outbox:
         """Number of messages that this node's clients and rooms published since the last metrics
         report.
         """
-        self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _room: ()
+        self.piggyback: Callable[[int], tuple[Claim, ...]] = lambda _free_bytes: ()
         self.on_writes: Callable[[tuple[DiskWrite, ...]], None] = lambda _writes: None
         """Callback that receives every batch of writes before it is passed to the driver."""
         self.effects: list[Effect] = []

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -11,12 +11,21 @@ UNDECODABLE: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError, 
 """The exceptions that decoding invalid data can raise: msgspec's own error and three built-in ones.
 """
 
+T = TypeVar("T")
 _FIELD_PATH: Final = re.compile(r" - at `\$\.?(.*)`$")
 _LIMIT: Final = re.compile(r"Expected `\w+` ([<>]=?) (\S+)")
 _CHARACTERS: Final = re.compile(
     r"Expected `str` matching regex '\^(\[[^]]+\])?\[([^]]+)\]\{\d*,(\d+)\}.*'"
 )
 _COMPARISONS: Final = {"<=": "at most", ">=": "at least", "<": "less than", ">": "more than"}
+
+
+def decode_or_none(blob: bytes | None, value_type: type[T]) -> T | None:
+    """Decode stored MessagePack data, or return None if it is missing or corrupt."""
+    try:
+        return msgspec.msgpack.decode(blob, type=value_type) if blob else None
+    except UNDECODABLE:
+        return None
 
 
 def describe_validation_error(error: Exception) -> str:

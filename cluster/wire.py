@@ -14,6 +14,7 @@ from struct import Struct as Layout
 from typing import Any, Final, Literal
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.config import FRAME_BYTES_MAX
 from cluster.messages import ClientCall, Compound, Origin, Packet, ReplicaWrite
@@ -73,20 +74,7 @@ def encode_compound(packets: list[Packet]) -> bytes:
     """Encode several packets from one sender as a single frame with a `Compound` message."""
     first, hlc = packets[0], packets[-1].hlc
     messages: Any = tuple(map(_get_body, packets))
-    body = Compound(messages)
-    return encode_frame(
-        Packet(
-            first.cluster,
-            first.sender,
-            first.epoch,
-            first.number,
-            hlc,
-            False,
-            body,
-            (),
-            first.identity,
-        )
-    )
+    return encode_frame(replace(first, hlc=hlc, traced=False, body=Compound(messages), claims=()))
 
 
 def encode_call(call: ClientCall) -> bytes:
@@ -207,9 +195,8 @@ class Deframer:
             body_length = len(data) - LENGTH_BYTES
             if body_length <= self._bytes_max and _LENGTH.unpack_from(data)[0] == body_length:
                 self._bytes_max = self._later_bytes_max
-                return [
-                    memoryview(data)[LENGTH_BYTES:]
-                ]  # This common case of exactly one frame is three times as fast as the loop.
+                # This common case of exactly one frame is three times as fast as the loop.
+                return [memoryview(data)[LENGTH_BYTES:]]
         frames: list[memoryview] = []
         view = memoryview(data)
         offset, end = 0, len(data)

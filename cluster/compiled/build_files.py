@@ -22,13 +22,10 @@ def make_stub(source: str) -> str:
     for node in ast.parse(source).body:
         match node:
             case ast.If(test=ast.Name(id="TYPE_CHECKING")):
-                imports = [
-                    statement for statement in node.body if isinstance(statement, ast.ImportFrom)
-                ]
                 lines += [
-                    ast.unparse(statement)
-                    for statement in imports
-                    if statement.module != "cluster.version"
+                    ast.unparse(child)
+                    for child in node.body
+                    if isinstance(child, ast.ImportFrom) and child.module != "cluster.version"
                 ]
             case ast.Assign(targets=[ast.Name(id="__all__")]):
                 lines.append(ast.unparse(node))

@@ -43,6 +43,8 @@ CORE = (
 )
 NEEDS = ("mypy>=2.3,<3", "wheel>=0.45", "msgspec")
 Settings = dict[str, Any] | None
+WheelFileName = str
+RejectedModules = set[str]
 
 
 # --- PEP 517 hooks -------------------------------------------------------------------------------

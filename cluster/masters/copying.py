@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from functools import partial
 
 from cluster.config import ArchitectureConfig, Config
 from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
@@ -89,14 +90,12 @@ class CopyReader:
         self._requested_at = self._out.now
         if self.holder in self._members.claims:
             body = CopyRequest(self.number, self._term, self.partition, self._after)
-            self._out.send(self.holder, self._members.address(self.holder), "stream", body)
+            self._members.send(self.holder, body)
 
     def retry_timed_out_page(self) -> None:
         """Request the current page again if it has timed out."""
-        if (
-            not self.is_done
-            and self._out.now - self._requested_at >= self._config.survey_timeout_us
-        ):
+        waited_us = self._out.now - self._requested_at
+        if not self.is_done and waited_us >= self._config.survey_timeout_us:
             self.request_page()
 
     def on_page(self, page: CopyPage) -> None:
@@ -142,7 +141,6 @@ class MasterCopy:
         self.durable = 0
         """Sequence number up to which all writes are on disk, or 0 while the copy is incomplete."""
         self._reader: CopyReader | None = None
-        self._settled = True
         self._discarded = 0
         self._report_discards = report_discards
         """Whether a master acknowledges writes without followers. If so, discarded writes are
@@ -165,14 +163,9 @@ class MasterCopy:
     def _start_full_sync(self) -> None:
         self._received_seq, self.durable, self._discarded = -1, 0, 0
         self._number += 1
-        number = self._number
+        on_partition = partial(self._replace_partition, self._number)
         self._reader = CopyReader(
-            self._out,
-            self._members,
-            self.master,
-            self.term,
-            number,
-            lambda partition, copy, seq: self._replace_partition(number, partition, copy, seq),
+            self._out, self._members, self.master, self.term, self._number, on_partition
         )
         self._reader.request_page()
 

@@ -15,7 +15,7 @@ from cluster.effects import PutMeta, Records
 from cluster.membership.membership import Membership
 from cluster.messages import Vote, VoteRequest
 from cluster.outbox import Outbox
-from cluster.undecodable import UNDECODABLE
+from cluster.undecodable import decode_or_none
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import VoterRole, VotingState
 
@@ -23,6 +23,9 @@ _STATE_KEY: Final = "promise"
 _MASK_BITS: Final = 53
 """Number of bits in the `enrolled` mask. Any further founders are assumed to be enrolled."""
 
+HasWon = bool
+VoteGranted = bool
+ElectionProgress = Literal["waiting", "could", "elected", "late"]
 Quorum = Literal["majority", "founding", "unanimous"]
 """The rule under which a candidate has enough votes."""
 
@@ -90,14 +93,8 @@ class Election:
         self._bits = {name: 1 << index for index, name in enumerate(names[:_MASK_BITS])}
 
     def load(self) -> _DurableVoteState:
-        """Return the stored state, or the initial state if there is none."""
-        blob = self._records.meta(_STATE_KEY)
-        try:
-            if blob:
-                return msgspec.msgpack.decode(blob, type=_DurableVoteState)
-        except UNDECODABLE:
-            pass  # An unreadable state is treated like a new disk.
-        return self._promise
+        """Return the stored state. A missing or unreadable state is treated like a new disk."""
+        return decode_or_none(self._records.meta(_STATE_KEY), _DurableVoteState) or self._promise
 
     def boot(self) -> None:
         self._promise = self.load()
@@ -122,13 +119,6 @@ class Election:
     def may_vote(self) -> bool:
         """Whether this node may vote."""
         return self._out.name in self.voters and not self._promise.lost
-
-    @property
-    def data_cluster_id(self) -> int:
-        """The ID of the cluster that this node's data comes from. A cluster gets a new ID each time
-        it is created from scratch (see `Heartbeat.origin`).
-        """
-        return self._promise.origin
 
     @property
     def synced_voters_mask(self) -> int:
@@ -209,10 +199,9 @@ class Election:
         voters are added to the stored mask.
         """
         promise = self._promise
-        if not promise.served or synced_voters_mask & ~promise.enrolled:
-            self._save(
-                replace(promise, served=True, enrolled=promise.enrolled | synced_voters_mask)
-            )
+        enrolled = promise.enrolled | synced_voters_mask
+        if not promise.served or enrolled != promise.enrolled:
+            self._save(replace(promise, served=True, enrolled=enrolled))
 
     def voter_bitmask(self, names: Iterable[NodeId]) -> int:
         """Encode a set of voter names as a bit mask, in the format of `Heartbeat.enrolled`."""
@@ -252,7 +241,7 @@ class Election:
     def record_vote(
         self, term: int, to: NodeId, callback: Callable[[], None] | None = None
     ) -> None:
-        """Record a vote for `voted_candidate` in a new term, and call `callback` once the vote is on disk."""
+        """Record a vote for a candidate in a new term, and call `callback` once the vote is on disk."""
         self._candidacy = (0, False)
         self._save(replace(self._promise, term=term, to=to), callback)
 
@@ -269,11 +258,8 @@ class Election:
         term = self._voted_term = self.voted_term + 1
 
         def on_vote_stored() -> None:
-            if (
-                self._promise.term == term
-                and self.may_vote
-                and self._request_votes(term, pre_vote=False)
-            ):
+            is_candidate = self._promise.term == term and self.may_vote
+            if is_candidate and self._request_votes(term, pre_vote=False):
                 callback()
 
         self.record_vote(term, self._out.name, on_vote_stored)
@@ -292,12 +278,10 @@ class Election:
         for name in self._other_voters:
             state = self._members.state(name)
             if state is not None and state <= MemberState.DEAD:
-                self._out.send(name, self._members.address(name), "stream", request)
+                self._members.send(name, request)
         return False
 
-    def count_vote(
-        self, body: Vote, sender: NodeId
-    ) -> Literal["waiting", "could", "elected", "late"]:
+    def count_vote(self, body: Vote, sender: NodeId) -> ElectionProgress:
         """Count a vote and return the state of the election.
 
         `could` means that the pre-vote is won. `late` means that a supporting vote arrived after
@@ -309,11 +293,8 @@ class Election:
             return "waiting"
         self._record_vote(sender, body)
         if self.quorum is not None:
-            return (
-                "late"
-                if not body.pre_vote and sender in self.nodes_that_voted_for_us()
-                else "waiting"
-            )
+            is_supporter = not body.pre_vote and sender in self.nodes_that_voted_for_us()
+            return "late" if is_supporter else "waiting"
         if not self._try_conclude_election():
             return "waiting"
         return "could" if body.pre_vote else "elected"
@@ -322,10 +303,8 @@ class Election:
         """Check the election again after a wait for unresponsive voters. Return True if this node
         can now win without them.
         """
-        term, rehearsal = self._candidacy
-        return (
-            bool(term) and not rehearsal and self.quorum is None and self._try_conclude_election()
-        )
+        term, pre_vote = self._candidacy
+        return bool(term) and not pre_vote and self.quorum is None and self._try_conclude_election()
 
     def _record_vote(self, name: NodeId, vote: Vote) -> None:
         self._votes[name] = vote
@@ -336,8 +315,8 @@ class Election:
 
     def _try_conclude_election(self) -> bool:
         quorum = self._find_quorum()
-        _, rehearsal = self._candidacy
-        if quorum is None or not (rehearsal or self._has_enough_responses()):
+        _, pre_vote = self._candidacy
+        if quorum is None or not (pre_vote or self._has_enough_responses()):
             return False
         self.quorum = quorum
         return True
@@ -347,11 +326,8 @@ class Election:
         if sum(vote.intact for vote in granted.values()) >= self.needed:
             return "majority"
         if self._founded or self._founders.peer_established:
-            return (
-                "unanimous"
-                if granted.keys() == self.voters and self._may_resume_as_master()
-                else None
-            )
+            is_unanimous = granted.keys() == self.voters
+            return "unanimous" if is_unanimous and self._may_resume_as_master() else None
         if self.first_founders <= granted.keys() and not self._founders.conflicting_nodes():
             return "founding"
         return None
@@ -377,10 +353,8 @@ class Election:
         """Whether the majority of votes relies on a voter whose data might be outdated. A voter's
         disk could have been restored from a backup without the voter knowing.
         """
-        return (
-            sum(vote.intact and vote.current for vote in self._granted_votes().values())
-            < self.needed
-        )
+        verified = sum(vote.intact and vote.current for vote in self._granted_votes().values())
+        return verified < self.needed
 
     def _has_enough_responses(self) -> bool:
         """Return whether enough voters have responded to end the election.
@@ -450,11 +424,8 @@ class Election:
         """
         eligible = disk_verified and self.may_vote and sender in self.voters
         if body.pre_vote:
-            self._send_vote(
-                body,
-                sender,
-                granted=eligible and body.term > self.voted_term and not master_is_recent,
-            )
+            granted = eligible and body.term > self.voted_term and not master_is_recent
+            self._send_vote(body, sender, granted=granted)
             return False
         if eligible and body.term > self.voted_term:
             self._voted_term = body.term
@@ -468,7 +439,7 @@ class Election:
         if granted and not body.pre_vote and self.voted_term != body.term:
             granted = False  # This node voted in a later term while this vote was being stored.
         vote = self._make_vote(body.term, pre_vote=body.pre_vote, granted=granted)
-        self._out.send(sender, self._members.address(sender), "stream", vote)
+        self._members.send(sender, vote)
 
     def _make_vote(self, term: int, *, pre_vote: bool, granted: bool) -> Vote:
         promise = self._promise

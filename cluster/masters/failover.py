@@ -103,12 +103,8 @@ class Failover(ForwardingPolicy):
         elif now - self._last_contact_at >= self._config.failover_after_us * (
             1 + self._succession_rank()
         ):
-            previous_master = self._master
-            self._become_master(
-                f"{previous_master} stopped sending heartbeats"
-                if previous_master
-                else "no master was found"
-            )
+            reason = f"{self._master} stopped sending heartbeats"
+            self._become_master(reason if self._master else "no master was found")
         self._schedule_tick()
 
     def _succession_rank(self) -> int:
@@ -166,8 +162,7 @@ class Failover(ForwardingPolicy):
             self._follow(sender, body.term, f"{sender} started a new term")
         self._last_contact_at = now
         self._copy.on_heartbeat(body.seq)
-        ack = HeartbeatAck(body.term, self._copy.durable, body.round)
-        self._out.send(sender, self._members.address(sender), "stream", ack)
+        self._members.send(sender, HeartbeatAck(body.term, self._copy.durable, body.round))
 
     def damaged(self) -> None:
         """Copy the master's data again after disk corruption. A master can't recover its own data."""
@@ -205,7 +200,7 @@ class Failover(ForwardingPolicy):
                 if self._is_master and body.term == self._writes.term:
                     page = copy_page(self._out.config, self._records, body, self._writes.seq)
                     if page is not None:
-                        self._out.send(sender, self._members.address(sender), "stream", page)
+                        self._members.send(sender, page)
             case CopyPage():
                 self._copy.on_page(body, sender)
             case _:

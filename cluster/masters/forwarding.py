@@ -44,10 +44,7 @@ class ForwardedRequests:
             self.refuse(op, "no master", dead_reason or "no master is known")
             return
         op.relayed_to = master
-        body = Relay(op.number, op.request)
-        address = self._members.address(master)
-        key = op.request.key
-        self._out.send(master, address, "stream", body, traced=op.traced, key=key)
+        self._operations.send(op, master, Relay(op.number, op.request))
 
     def refuse(self, op: Operation, error: RefusalCode, reason: str) -> None:
         """Reject a client operation. The error tells the client that the operation was definitely

@@ -339,17 +339,13 @@ class Majority(ForwardingPolicy):
         """Start serving client requests as master, if enough voters have stored the data that was
         recovered after the election.
         """
-        election = self._election
-        if (
-            self._serves
-            or len(self._synced_voters) < election.needed
-            or self._out.name not in self._synced_voters
-        ):
+        election, synced = self._election, self._synced_voters
+        if self._serves or len(synced) < election.needed or self._out.name not in synced:
             return
-        recorded = election.intact_on_disk and election.first_founders <= self._synced_voters
+        recorded = election.intact_on_disk and election.first_founders <= synced
         if recorded or election.has_any_master_served:
             self._serves = self._writes.serves = True
-            election.record_master_served(election.voter_bitmask(self._synced_voters))
+            election.record_master_served(election.voter_bitmask(synced))
             self._members.founders.save()
             self._out.emit(TermBegan(self._writes.term))
 
@@ -423,7 +419,7 @@ class Majority(ForwardingPolicy):
         pages, self._pages = self._pages, []
         for requester, page in pages:
             if requester in self._members.claims:
-                self._out.send(requester, self._members.address(requester), "stream", page)
+                self._members.send(requester, page)
         absent, self._absent = self._absent, []
         for op in absent:
             if not op.answered:
@@ -528,7 +524,7 @@ class Majority(ForwardingPolicy):
             election.may_acknowledge(sender),
             self._members.disks.commits,
         )
-        self._out.send(sender, self._members.address(sender), "stream", ack)
+        self._members.send(sender, ack)
 
     def _accept_master(self, body: Heartbeat, sender: NodeId) -> bool:
         """Start following the sender of a heartbeat. Return False if this node must not follow it."""
@@ -583,14 +579,13 @@ class Majority(ForwardingPolicy):
     def _reject_stale_master(self, body: Heartbeat | Accept, sender: NodeId) -> None:
         """Reject a heartbeat or a write from a master whose term has ended."""
         promised = self._election.voted_term
-        address = self._members.address(sender)
         match body:
             case Heartbeat():
-                self._out.send(sender, address, "stream", HeartbeatAck(promised, 0, body.round))
+                self._members.send(sender, HeartbeatAck(promised, 0, body.round))
             case Accept():
                 self._out.emit(TermRefused(sender, body.term, promised))
                 reason = f"term {body.term} has ended; the current term is {promised}"
-                self._out.send(sender, address, "stream", Accepted(body.number, promised, reason))
+                self._members.send(sender, Accepted(body.number, promised, reason))
 
     def _on_follower_response(self, body: HeartbeatAck | Accepted, sender: NodeId) -> None:
         if body.term > self._election.voted_term:

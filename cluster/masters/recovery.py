@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.effects import PutRecord, Records
 from cluster.masters.copying import CopyReader, PartitionCopy, scan_partition
-from cluster.masters.replication import WriteStamp, restamp_record, write_stamp_of
+from cluster.masters.replication import LastWriteSeq, WriteStamp, restamp_record, write_stamp_of
 from cluster.membership.membership import Membership
 from cluster.messages import (
     CopyPage,
@@ -50,7 +50,7 @@ class Recovery:
         """Whether this node's own disk counts as a copy. A new disk doesn't, because it lacks
         earlier writes.
         """
-        self._thorough = wait_for_all
+        self._wait_for_all = wait_for_all
         """Whether to wait for every voter that was queried and is still reachable."""
         self._readers: dict[NodeId, CopyReader] = {}
         self._copies: dict[NodeId, dict[int, PartitionCopy]] = {}
@@ -83,7 +83,7 @@ class Recovery:
         done = sum(reader.is_done for reader in self._readers.values())
         if done + self._own_counts < self._needed:
             return False
-        return not self._thorough or all(
+        return not self._wait_for_all or all(
             reader.is_done or name not in self._members.others(MemberState.SUSPECT)
             for name, reader in self._readers.items()
         )
@@ -99,7 +99,7 @@ class Recovery:
             scan_partition(config, self._records, p) for p in range(config.ring.partitions)
         ]
 
-    def recovered_records(self) -> tuple[tuple[PutRecord, ...], int]:
+    def recovered_records(self) -> tuple[tuple[PutRecord, ...], LastWriteSeq]:
         """Return the result of the recovery as a pair. The first item has the records that this
         node must store. The second is the sequence number of the last record that was written again
         in the new term.
@@ -108,13 +108,9 @@ class Recovery:
         writes: list[PutRecord] = []
         seq = 1
         for partition in range(self._out.config.ring.partitions):
-            local_copy = self._own[partition]
-            peer_copies = [copy.get(partition, {}) for copy in copies]
-            for key in sorted({*local_copy, *(key for copy in peer_copies for key in copy)}):
-                candidates = [
-                    local_copy.get(key, EMPTY),
-                    *(copy.get(key, EMPTY) for copy in peer_copies),
-                ]
+            replicas = [self._own[partition], *(copy.get(partition, {}) for copy in copies)]
+            for key in sorted({key for replica in replicas for key in replica}):
+                candidates = [replica.get(key, EMPTY) for replica in replicas]
                 latest = max(candidates, key=write_stamp_of)
                 agreed = [v for v in candidates if write_stamp_of(v) == write_stamp_of(latest)]
                 for versions in agreed:

@@ -60,6 +60,8 @@ class WriteStamp(NamedTuple):
     master: NodeId
 
 
+HeartbeatRound = int
+LastWriteSeq = int
 NO_WRITE: Final = WriteStamp(0, 0, NOBODY)
 """A write position that sorts before the position of every real write."""
 _ACTOR: Final = re.compile(r"([A-Za-z0-9_.-]{1,64})\.([0-9a-f]{1,14})\.0")
@@ -232,7 +234,7 @@ class MasterWrites:
         self.round += 1
         body = self.make_heartbeat(self.term, self.seq, self.round, self.serves)
         for name in self._members.others(MemberState.SUSPECT):
-            self._out.send(name, self._members.address(name), "stream", body)
+            self._members.send(name, body)
         return self.round
 
     def committed_value(self, partition: int, key: bytes) -> Versions:
@@ -276,8 +278,7 @@ class MasterWrites:
         self._writes[op.number] = _PendingWrite(self.seq, key, result, set())
         body = Accept(op.number, self.term, self.seq, partition, key, result)
         for name in self._members.others(MemberState.SUSPECT):
-            address = self._members.address(name)
-            self._out.send(name, address, "stream", body, traced=op.traced, key=key)
+            self._members.send(name, body, traced=op.traced, key=key)
         term = self.term
 
         def on_stored(error: str) -> None:

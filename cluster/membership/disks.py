@@ -25,6 +25,7 @@ from msgspec.structs import replace
 
 from cluster.values.members import Claim, MemberState, NodeId
 
+AllRecovered = bool
 DISKS_MAX: Final = 4_096
 """Maximum number of members whose commit counts are tracked. At the limit, all counts are
 discarded.

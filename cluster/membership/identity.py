@@ -26,7 +26,7 @@ from cluster.inputs import Booted
 from cluster.membership.membership import Membership
 from cluster.messages import Packet, PushPull
 from cluster.outbox import Outbox
-from cluster.undecodable import UNDECODABLE
+from cluster.undecodable import decode_or_none
 from cluster.values.members import Claim
 
 FOUNDER, NEWCOMER = "0", "1"
@@ -39,17 +39,6 @@ class SavedIdentity(msgspec.Struct, frozen=True, array_like=True):
 
     identity: str
     before: int
-
-
-def _decode_identity(blob: bytes | None) -> SavedIdentity | None:
-    """Decode a stored identity, or return None if it is missing or corrupt.
-
-    Without a stored identity, peers recognize this node by its boot epoch.
-    """
-    try:
-        return msgspec.msgpack.decode(blob, type=SavedIdentity) if blob else None
-    except UNDECODABLE:
-        return None
 
 
 def format_cluster_name(cluster: str, identity: str) -> str:
@@ -77,12 +66,12 @@ class ClusterIdentity:
 
     def boot(self, event: Booted, records: Records) -> None:
         """Load the identity from disk, or create one. The member list must already be restored."""
-        saved = _decode_identity(records.meta(SAVED_IDENTITY))
+        saved = decode_or_none(records.meta(SAVED_IDENTITY), SavedIdentity)
         if saved is not None:
             self._out.identity, self.before = saved.identity, saved.before
         else:
             self._out.identity = f"{FOUNDER}{self._out.epoch:011x}-{event.random_hex}"
-            self.before = event.last_epoch
+            self.before = event.last_epoch  # Peers recognize this node by its boot epoch instead.
             self._save()
         self._started_to_join = bool(event.seeds or event.joins)
         if self._started_to_join:

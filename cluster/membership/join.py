@@ -170,10 +170,8 @@ class ViewExchange:
         if not body.answer:
             view = self._make_view(is_reply=True, joins=body.joins, at=body.at)
             if sender_claim is not None:
-                known, earlier = (
-                    self._disks.highest_commit_count(sender_claim),
-                    self._disks.commit_count_before_restart(sender_claim),
-                )
+                known = self._disks.highest_commit_count(sender_claim)
+                earlier = self._disks.commit_count_before_restart(sender_claim)
                 view = replace(view, known_commits=known, earlier_commits=earlier)
             self._out.send(
                 sender, source if sender_claim is None else sender_claim.gossip, "stream", view
@@ -215,9 +213,8 @@ class ViewExchange:
         """
         founders, sender = self._members.founders, packet.sender
         if not (view.joins or packet.identity == self._out.identity):
-            self.reject_other_cluster(
-                packet, source
-            )  # An unrelated cluster has reached this address.
+            # An unrelated cluster has reached this address.
+            self.reject_other_cluster(packet, source)
             return
         founders.record_conflict(sender)
         if not view.answer:
@@ -349,5 +346,4 @@ class Reconnector:
 
     def reset_backoff(self, address: Address) -> None:
         """Reset the backoff for an address at which a node responded."""
-        if self._backoffs:
-            self._backoffs.pop(address, None)
+        self._backoffs.pop(address, None)

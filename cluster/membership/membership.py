@@ -29,6 +29,7 @@ from cluster.membership.founders import FoundingVoters
 from cluster.membership.gossip_queue import GossipQueue
 from cluster.membership.member_table import MemberTable
 from cluster.membership.suspicion import FlapCounter, LocalHealth, Suspicions
+from cluster.messages import Message
 from cluster.outbox import Outbox
 from cluster.values.members import (
     ALIVE,
@@ -98,7 +99,7 @@ class Membership:
         """Callback for when this node learns that it was removed from the ring."""
         self.on_forgotten: Callable[[], None] = lambda: None
         """Callback for when a member is declared permanently lost."""
-        self.on_accused: Callable[[NodeId], None] = lambda _teller: None
+        self.on_accused: Callable[[NodeId], None] = lambda _peer: None
         """Callback that receives the name of a peer that sent an incorrect or outdated membership
         record for this node.
         """
@@ -125,6 +126,11 @@ class Membership:
         claim = self.claims.get(name)
         return claim is not None and claim.state is ALIVE
 
+    def is_alive_or_suspect(self, name: NodeId) -> bool:
+        """Return whether a member is worth contacting. A suspect might still respond."""
+        claim = self.claims.get(name)
+        return claim is not None and claim.state <= SUSPECT
+
     def others(self, worst_state: MemberState) -> tuple[NodeId, ...]:
         """Return the sorted names of the other members, filtered by state.
 
@@ -146,6 +152,12 @@ class Membership:
 
     def address(self, name: NodeId) -> Address:
         return self.claims[name].gossip
+
+    def send(
+        self, to: NodeId, body: Message, *, traced: bool | None = None, key: bytes = b""
+    ) -> None:
+        """Send a message over a stream to a known member (see `Outbox.send`)."""
+        self._out.send(to, self.claims[to].gossip, "stream", body, traced=traced, key=key)
 
     def name_at(self, address: Address) -> NodeId | None:
         """Return the name of the member with this gossip address, or None if there is none."""

@@ -5,7 +5,7 @@ within a bounded time. A new member enters the round at a random position. A los
 triggers an additional probe immediately.
 
 If a direct ping times out, the node asks other members to ping the target. If no response arrives
-by the end of the interval, the node calls `Membership.suspect`. A ping to a suspect carries the
+by the end of the interval, the node calls `Membership.mark_suspect`. A ping to a suspect carries the
 suspicion (Lifeguard's buddy system), so that the suspect can refute it early.
 
 A member that can't reach the target either responds with a nack. A node that receives neither acks
@@ -90,16 +90,14 @@ class Prober:
         while self._round:
             name = self._round.pop()
             self._in_round.discard(name)
-            state = self._members.state(name)
-            if state is not None and state <= MemberState.SUSPECT:
+            if self._members.is_alive_or_suspect(name):
                 return name
         self._round = list(self._members.others(MemberState.SUSPECT))
         if not self._round:
             return None
         self._rng.shuffle(self._round)
-        self._in_round = set(self._round)
         first = self._round.pop()
-        self._in_round.discard(first)
+        self._in_round = set(self._round)
         return first
 
     def add_to_round(self, name: NodeId) -> None:

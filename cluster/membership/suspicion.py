@@ -10,7 +10,7 @@ A refused connection shortens the timeout but doesn't end it, because a firewall
 the connection or the process may be restarting. A confirmation from another member rules out the
 firewall and shortens the timeout further.
 
-`suspicion_timeout_us` computes the timeout. If this node was paused, `Suspicions.extend` gives its
+`suspicion_timeout_us` computes the timeout. If this node was paused, `Suspicions.extend_deadline` gives its
 suspects more time.
 """
 
@@ -55,15 +55,10 @@ def suspicion_timeout_us(
     """
     scale = max(1.0, log10(max(1, cluster_size)))
     if evidence == "refused":
-        unconfirmed_us, confirmed_us = config.crash_suspicion_us, config.crash_confirmed_us
-        return int(
-            (
-                min(unconfirmed_us, confirmed_us)
-                if confirmations and confirmed_us
-                else unconfirmed_us
-            )
-            * scale
-        )
+        timeout_us = config.crash_suspicion_us
+        if confirmations and config.crash_confirmed_us:
+            timeout_us = min(timeout_us, config.crash_confirmed_us)
+        return int(timeout_us * scale)
     k = min(config.suspicion_confirmations, others)
     if k < 1 or config.suspicion == "fixed":
         return int(config.suspicion_min_us * scale)
@@ -144,11 +139,8 @@ class Suspicions:
             return False
         suspicion.accusers.add(claim.accuser)
         self._shorten_deadline(claim.name, suspicion)
-        self._out.emit(
-            SuspicionConfirmed(
-                claim.name, claim.accuser, len(suspicion.accusers) - 1, suspicion.deadline
-            )
-        )
+        count = len(suspicion.accusers) - 1
+        self._out.emit(SuspicionConfirmed(claim.name, claim.accuser, count, suspicion.deadline))
         return True
 
     def extend_deadline(self, name: NodeId, delay_us: int) -> None:
@@ -191,8 +183,7 @@ class Suspicions:
         """Forget that a member refused a connection, because the member has since sent a packet or
         restarted.
         """
-        if self.refused_at:
-            self.refused_at.pop(name, None)
+        self.refused_at.pop(name, None)
 
 
 class LocalHealth:
@@ -259,9 +250,7 @@ class FlapCounter:
         """Record that a member is alive again after being suspect, dead or removed. If the member
         recovers repeatedly, report it as flapping.
         """
-        times = self._recoveries.get(name)
-        if times is None:
-            times = self._recoveries[name] = deque(maxlen=FLAPS_COUNTED_MAX)
+        times = self._recoveries.setdefault(name, deque(maxlen=FLAPS_COUNTED_MAX))
         times.append(self._out.now)
         while times[0] < self._out.now - self._window_us:
             times.popleft()

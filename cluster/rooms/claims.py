@@ -18,7 +18,7 @@ job that runs `init` or `merge`.
 from __future__ import annotations
 
 from collections import deque
-from functools import partial
+from functools import partial, reduce
 from typing import Any, Literal
 
 from msgspec import Struct, field
@@ -45,6 +45,7 @@ from cluster.rooms.json_room import JsonBehaviour
 from cluster.rooms.process import PendingCallbacks, QueuedMessage, RoomProcess, pop_expired
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
+from cluster.rooms.registry import decode_checkpoints
 from cluster.rooms.runner import UNKNOWN_OUTCOME, RoomRunner
 from cluster.rooms.user_rooms import UserRooms, refusal_for_failed_job
 from cluster.store.operations import ClientResponse
@@ -57,7 +58,6 @@ from cluster.values.rooms import (
     CallbackContext,
     Checkpoint,
     Token,
-    decode_checkpoint,
     encode_checkpoint,
     room_key,
 )
@@ -164,11 +164,9 @@ class RoomClaims:
         """
         claim = self.open.get(name)
         if claim is None:
-            claim = self.open[name] = RoomClaim(
-                name, reason, self._out.now, inherited_state=inherited_state
-            )
+            claim = self.open[name] = RoomClaim(name, reason, self._out.now)
             claim.skip_read = received is not None and not received.handoff.again
-        elif inherited_state is not None:
+        if inherited_state is not None:
             claim.inherited_state = inherited_state
         claim.token_floor = max(claim.token_floor, token_floor)
         for message in messages:
@@ -177,7 +175,7 @@ class RoomClaims:
             else:
                 claim.queue.append(message)
         if received is not None and all(
-            g.handoff.token != received.handoff.token for g in claim.handoffs
+            h.handoff.token != received.handoff.token for h in claim.handoffs
         ):
             claim.handoffs.append(received)
         if claim.step == "waiting" and claim.due <= self._out.now:
@@ -274,7 +272,7 @@ class RoomClaims:
         if not isinstance(response, ReadResponse):
             self._retry_with_backoff(claim, _failure_detail(response))
             return
-        records = [c for s in response.versions.siblings if (c := decode_checkpoint(s)) is not None]
+        records = decode_checkpoints(response.versions.siblings)
         if not records:
             self._discard_closed_handoffs(claim, response.versions.context)
         highest = max((c.token for c in records), default=NO_TOKEN)
@@ -303,9 +301,7 @@ class RoomClaims:
             if handoff.context and join_contexts(deleted, handoff.context) == deleted:
                 claim.handoffs.remove(received)
                 ack = RoomHandoffAck(claim.name, handoff.token, NO_TOKEN)
-                self._out.send(
-                    received.sender, self._members.address(received.sender), "stream", ack
-                )
+                self._members.send(received.sender, ack)
 
     def _is_absence_conclusive(self, claim: RoomClaim, response: ReadResponse) -> bool:
         """Return whether it is safe to conclude that a room doesn't exist. The caller has read the
@@ -327,7 +323,7 @@ class RoomClaims:
             return False
         if process is not None and highest <= process.token:
             return False
-        handed_off = any(g.handoff.token == highest for g in claim.handoffs)
+        handed_off = any(h.handoff.token == highest for h in claim.handoffs)
         if handed_off or not self._runner.homes.might_be_running(highest):
             return False
         # If the holder is unreachable, claim the room anyway after `bring_us`. The fencing token
@@ -338,9 +334,7 @@ class RoomClaims:
     def _request_handoff(self, claim: RoomClaim, highest: Token) -> None:
         claim.step = "bringing"
         claim.due = self._out.now + self._config.move_timeout_us
-        holder = NodeId(highest.node)
-        body = RoomRecall(claim.name, highest)
-        self._out.send(holder, self._members.address(holder), "stream", body)
+        self._members.send(NodeId(highest.node), RoomRecall(claim.name, highest))
 
     def on_room_gone(self, name: str, token: Token) -> None:
         """Handle a reply in which a room's previous owner reports that it no longer runs the room.
@@ -365,7 +359,7 @@ class RoomClaims:
         """Merge all known states of the room, and write a record that makes this node the room's
         owner. The record has a higher fencing token than all earlier records.
         """
-        records = [c for s in versions.siblings if (c := decode_checkpoint(s)) is not None]
+        records = decode_checkpoints(versions.siblings)
         claim.receipts = versions.receipts
         process = self._runner.running.get(claim.name)
         if process is not None:
@@ -382,20 +376,20 @@ class RoomClaims:
             self.abandon_acquisition(claim, Refusal(400, "unknown behaviour", reason))
             return
         superseded = max(
-            [newest.token, *(c.token for c in records), *(g.handoff.token for g in claim.handoffs)]
+            [newest.token, *(c.token for c in records), *(h.handoff.token for h in claim.handoffs)]
         )
         context = versions.context
         for received in claim.handoffs:
             context = join_contexts(context, received.handoff.context)
         token = self._next_token(claim.name, max(superseded, Token(claim.token_floor)))
-        givers = tuple(claim.handoffs)
+        merged = tuple(claim.handoffs)
         receipts = self._initial_receipts(claim)
-        claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, givers, receipts)
+        claimed = ClaimedRoom(behaviour, newest, token, superseded, None, context, merged, receipts)
         if isinstance(behaviour, JsonBehaviour):
             self._prepare_user_room(claim, behaviour, claimed, records)
             return
         try:
-            state = self._initial_state(claim, behaviour, newest, records, token)
+            state = self._initial_state(claim, claimed, records)
         except UnknownMessageError as error:
             refusal = Refusal(400, "not understood", f"not opened: {error}"[:256])
             self.abandon_acquisition(claim, refusal)
@@ -485,25 +479,18 @@ class RoomClaims:
         return Token(number, self._out.name, self._out.epoch)
 
     def _initial_state(
-        self,
-        claim: RoomClaim,
-        behaviour: Behaviour[Any],
-        newest: Checkpoint,
-        records: list[Checkpoint],
-        token: Token,
+        self, claim: RoomClaim, claimed: ClaimedRoom, records: list[Checkpoint]
     ) -> Any:
+        behaviour = claimed.behaviour
         blobs = [c.state for c in records if c.state is not None]
-        blobs += [g.handoff.state for g in claim.handoffs]
+        blobs += [h.handoff.state for h in claim.handoffs]
         states = [behaviour.restored(blob) for blob in blobs]
         if claim.inherited_state is not None:
             states.append(claim.inherited_state)
         if not states:
-            callback_context = CallbackContext(self._out.now, claim.name, token.actor)
-            return behaviour.init(newest.argument, callback_context).state
-        state = states[0]
-        for other in states[1:]:
-            state = behaviour.merge(state, other)
-        return state
+            callback_context = CallbackContext(self._out.now, claim.name, claimed.token.actor)
+            return behaviour.init(claimed.newest.argument, callback_context).state
+        return reduce(behaviour.merge, states)
 
     def _prepare_user_room(
         self,
@@ -515,11 +502,8 @@ class RoomClaims:
         """Compute the first state of a user-defined room, and then record this node as the room's
         owner.
         """
-        blobs = (
-            [c.state for c in records]
-            + [g.handoff.state for g in claim.handoffs]
-            + [claim.inherited_state]
-        )
+        blobs = [c.state for c in records] + [h.handoff.state for h in claim.handoffs]
+        blobs.append(claim.inherited_state)
         states = tuple(dict.fromkeys(blob for blob in blobs if blob is not None))
         if len(states) == 1:
             self._write_ownership_record(claim, replace(claimed, state=states[0]))
@@ -600,14 +584,9 @@ class RoomClaims:
     def _write_ownership_record(self, claim: RoomClaim, claimed: ClaimedRoom) -> None:
         claim.step = "writing"
         blob = claimed.behaviour.checkpoint(claimed.state)
-        stored_state = blob if claimed.newest.keep == "checkpoint" else None
-        record = Checkpoint(
-            claimed.behaviour.name,
-            claimed.newest.keep,
-            claimed.token,
-            claimed.newest.argument,
-            stored_state,
-        )
+        keep, argument = claimed.newest.keep, claimed.newest.argument
+        stored_state = blob if keep == "checkpoint" else None
+        record = Checkpoint(claimed.behaviour.name, keep, claimed.token, argument, stored_state)
         key, value = room_key(claim.name), encode_checkpoint(record)
         put = PutRequest(key, value, CONTENT_TYPE, claimed.context, receipts=claimed.receipts)
         on_response = partial(self._on_ownership_written, claim, claim.number, claimed, len(blob))
@@ -643,12 +622,12 @@ class RoomClaims:
             since=now,
             size=size_bytes,
             queue=claim.queue,
-            handoffs=[(g.sender, g.handoff.token, False) for g in claimed.handoffs],
+            handoffs=[(h.sender, h.handoff.token, False) for h in claimed.handoffs],
             calls=CallReceipts(claimed.receipts),
         )
         if isinstance(claimed.behaviour, JsonBehaviour):
             process.pending = PendingCallbacks(claimed.behaviour)
-        process.handoff_token = max([g.handoff.token for g in claimed.handoffs], default=NO_TOKEN)
+        process.handoff_token = max([h.handoff.token for h in claimed.handoffs], default=NO_TOKEN)
         self._runner.update_context(process, response)
         del self.open[claim.name]
         self._active.discard(claim.name)
@@ -703,17 +682,16 @@ class RoomClaims:
             or process.token_floor >= process.token.number
         ):
             process.handoff_at = 0
-            loser = max([highest, *(g.handoff.token for g in claim.handoffs)], default=NO_TOKEN)
+            handoff_tokens = [h.handoff.token for h in claim.handoffs]
+            loser = max([highest, *handoff_tokens])
             process.previous_token = max(loser, process.token)
             floor = Token(max(process.previous_token.number, process.token_floor))
             process.token = self._next_token(process.name, floor)
             process.stored = False
             if loser.number:
                 self._out.emit(NameWon(process.name, process.token, loser))
-            process.handoff_token = max(
-                [g.handoff.token for g in claim.handoffs], default=process.handoff_token
-            )
-            process.handoffs += [(g.sender, g.handoff.token, True) for g in claim.handoffs]
+            process.handoff_token = max(handoff_tokens, default=process.handoff_token)
+            process.handoffs += [(h.sender, h.handoff.token, True) for h in claim.handoffs]
         self._runner.set_timers(process)
         self._runner.resume(process)
         self._start_queued_attempts()
@@ -748,16 +726,9 @@ class RoomClaims:
         is empty if this node doesn't store the room's record.
         """
         known = self._runner.registry.known
+        kinds = {name: known[name].behaviour for name in self.open if name in known}
         return [
-            RoomRow(
-                c.name,
-                known[c.name].behaviour if c.name in known else "",
-                NO_TOKEN,
-                "starting",
-                0,
-                len(c.queue),
-                c.began,
-            )
+            RoomRow(c.name, kinds.get(c.name, ""), NO_TOKEN, "starting", 0, len(c.queue), c.began)
             for c in self.open.values()
             if c.name not in self._runner.running
         ]

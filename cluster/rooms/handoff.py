@@ -72,14 +72,7 @@ class Handoffs:
         None or this node, cancel the move.
         """
         if destination is None or destination == self._out.name:
-            del self._moving[process.name]
-            self._out.emit(
-                RoomMoveFailed(
-                    process.name, process.token, process.to, "this node is the room's home again"
-                )
-            )
-            process.status = "starting"
-            self.on_lost(process)
+            self._cancel_move(process, "this node is the room's home again")
         else:
             process.to = destination
             self._send_state(process)
@@ -146,7 +139,7 @@ class Handoffs:
             is_retry,
             process.calls.receipts,
         )
-        self._out.send(process.to, self._members.address(process.to), "stream", handoff)
+        self._members.send(process.to, handoff)
 
     # --- acknowledgements -----------------------------------------------------------------------
 
@@ -156,6 +149,8 @@ class Handoffs:
         if process is None or process.to != sender or process.token != body.token:
             return
         if body.refused:
+            process.stay_until = self._out.now + self._config.move_timeout_us
+            self._queued[process.name] = None
             self._cancel_move(process, body.refused)
             return
         del self._moving[process.name]
@@ -171,14 +166,10 @@ class Handoffs:
         self._runner.publish(process, process.events)
         for waiter in waiters:
             self._runner.respond(waiter.caller, RoomResponse(waiter.reply, sender, body.by))
-        downtime_us = out.now - process.since
+        downtime_us, queued = out.now - process.since, len(process.queue)
         if body.merged_duplicate:
             out.emit(NameLost(process.name, process.token, sender))
-        out.emit(
-            RoomMoved(
-                process.name, process.token, sender, process.size, downtime_us, len(process.queue)
-            )
-        )
+        out.emit(RoomMoved(process.name, process.token, sender, process.size, downtime_us, queued))
         detail = f"{sender} runs a duplicate" if body.merged_duplicate else f"to {sender}"
         self._runner.remove(process, "lost" if body.merged_duplicate else "moved", detail)
         self._redirect_queued_requests(process, sender)
@@ -193,8 +184,6 @@ class Handoffs:
     def _cancel_move(self, process: RoomProcess, reason: str) -> None:
         del self._moving[process.name]
         self._out.emit(RoomMoveFailed(process.name, process.token, process.to, reason))
-        process.stay_until = self._out.now + self._config.move_timeout_us
-        self._queued[process.name] = None
         process.status = "starting"
         self.on_lost(process)  # A resent handoff that is in flight might still be accepted.
 

@@ -206,9 +206,7 @@ class JsonBehaviour:
 
     def init(self, argument: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
         decoded = _decode_message(argument or b"{}")
-        return self._run_callback(
-            b"{}", moment, lambda state, room: self._kind.init(state, decoded, room)
-        )
+        return self._run_callback(b"{}", moment, self._kind.init, decoded)
 
     def awake(self, state: bytes, moment: CallbackContext) -> CallbackResult[bytes]:
         return self._run_callback(state, moment, self._kind.awake)
@@ -216,25 +214,17 @@ class JsonBehaviour:
     def handle_call(
         self, state: bytes, message: bytes, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        decoded = _decode_message(message)
-        return self._run_callback(
-            state, moment, lambda current, room: self._kind.handle_call(current, decoded, room)
-        )
+        return self._run_callback(state, moment, self._kind.handle_call, _decode_message(message))
 
     def handle_cast(
         self, state: bytes, message: bytes, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        decoded = _decode_message(message)
-        return self._run_callback(
-            state, moment, lambda current, room: self._kind.handle_cast(current, decoded, room)
-        )
+        return self._run_callback(state, moment, self._kind.handle_cast, _decode_message(message))
 
     def handle_info(
         self, state: bytes, word: str, moment: CallbackContext
     ) -> CallbackResult[bytes]:
-        return self._run_callback(
-            state, moment, lambda current, room: self._kind.handle_info(current, word, room)
-        )
+        return self._run_callback(state, moment, self._kind.handle_info, word)
 
     def merge(self, a: bytes, b: bytes) -> bytes:
         if a == b:
@@ -265,14 +255,11 @@ class JsonBehaviour:
             raise ValueError(f"invalid state for a room of kind {self.name}: {error}") from None
 
     def _run_callback(
-        self,
-        encoded_state: bytes,
-        callback_context: CallbackContext,
-        method: Callable[[State, RoomContext], Any],
+        self, encoded_state: bytes, context: CallbackContext, method: Callable[..., Any], *args: Any
     ) -> CallbackResult[bytes]:
-        state, room = _decode(encoded_state), RoomContext(callback_context)
+        state, room = _decode(encoded_state), RoomContext(context)
         try:
-            result = self._run(lambda: method(state, room))
+            result = self._run(lambda: method(state, *args, room))
             after = _encode_state(state)
             if after != encoded_state and _decode(after) != state:
                 _check_json_value(state, "state")
@@ -285,7 +272,7 @@ class JsonBehaviour:
             raise
         except BaseException as error:  # This includes SystemExit and KeyboardInterrupt.
             detail = self._describe_error(error)
-            self._report(f"{callback_context.room} crashed: {detail}")
+            self._report(f"{context.room} crashed: {detail}")
             raise CrashError(detail) from error
         next_state = encoded_state if after == encoded_state else after
         return CallbackResult(next_state, reply, tuple(room.timers), tuple(room.events))
@@ -299,13 +286,8 @@ class JsonBehaviour:
         location is included in the error that the client receives.
         """
         classes = [member for member in type(self._kind).__mro__ if member is not JsonRoom]
-        methods = [
-            member
-            for cls in classes
-            for member in vars(cls).values()
-            if isinstance(member, FunctionType)
-        ]
-        files = {method.__code__.co_filename for method in methods}
+        members = [member for cls in classes for member in vars(cls).values()]
+        files = {m.__code__.co_filename for m in members if isinstance(m, FunctionType)}
         file, line, frame = "", 0, error.__traceback__
         while frame is not None:
             if frame.tb_frame.f_code.co_filename in files:

@@ -25,6 +25,8 @@ from cluster.values.snapshot import RoomRow
 from cluster.values.versions import Context
 
 RoomStatus = Literal["starting", "serving", "moving"]
+HasPendingWork = bool
+"""The result of a periodic step: whether the step has to run again."""
 
 
 class Caller(Struct, frozen=True):
@@ -158,11 +160,8 @@ class RoomProcess(Struct):
         """Pass one message to the behaviour and return the result. The caller treats any exception
         except `UnknownMessageError` as a crash.
         """
-        run = (
-            self.behaviour.handle_cast
-            if message.request.act == "cast"
-            else self.behaviour.handle_call
-        )
+        is_cast = message.request.act == "cast"
+        run = self.behaviour.handle_cast if is_cast else self.behaviour.handle_call
         return run(self.state, message.request.message, self.callback_context(now))
 
     def serialize_state(self) -> bytes:

@@ -165,11 +165,7 @@ class QuizBehaviour:
     def handle_call(
         self, state: Quiz, message: bytes, moment: CallbackContext
     ) -> CallbackResult[Quiz]:
-        match _extract_only_request(
-            _decode_message(
-                _call_decoder, message, "quiz call (expected join, ask, answer or scores)"
-            )
-        ):
+        match _decode_call(message):
             case JoinQuiz(player):
                 return _handle_join(state, player)
             case AskQuestion() as ask:
@@ -214,14 +210,12 @@ def _decode_message(decoder: msgspec.json.Decoder[T], message: bytes, descriptio
         raise UnknownMessageError(f"invalid {description}: {error}") from error
 
 
-def _extract_only_request(
-    call: _Call,
+def _decode_call(
+    message: bytes,
 ) -> JoinQuiz | AskQuestion | AnswerQuestion | ShowScores | CrashQuiz:
-    requests = [
-        part
-        for part in (call.join, call.ask, call.answer, call.scores, call.crash)
-        if not isinstance(part, UnsetType)
-    ]
+    description = "quiz call (expected join, ask, answer or scores)"
+    call = _decode_message(_call_decoder, message, description)
+    requests = [part for part in structs.astuple(call) if part is not UNSET]
     if len(requests) != 1:
         raise UnknownMessageError(
             f"a quiz message must contain exactly one action (join, ask, answer or scores), but this one contains {len(requests)}"

@@ -10,6 +10,7 @@ process, so a merge of two full rooms can exceed them.
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Annotated, Final
 
 import msgspec
@@ -73,26 +74,25 @@ class Quiz(Struct, frozen=True):
     """
 
     def score(self, player: str) -> int:
-        return sum(ledger.scores.get(player, 0) for ledger in self.counters.values())
+        return sum(counts.scores.get(player, 0) for counts in self.counters.values())
 
     def scores(self) -> dict[str, int]:
         """Return the total points of each player who has any, sorted by descending score and then
         by name.
         """
-        total: dict[str, int] = {}
-        for ledger in self.counters.values():
-            for player, points in ledger.scores.items():
-                total[player] = total.get(player, 0) + points
+        total = Counter[str]()
+        for counts in self.counters.values():
+            total.update(counts.scores)
         return dict(sorted(total.items(), key=lambda entry: (-entry[1], entry[0])))
 
     def answers(self) -> int:
-        return sum(ledger.answers for ledger in self.counters.values())
+        return sum(counts.answers for counts in self.counters.values())
 
     def correct_answer_count(self) -> int:
-        return sum(ledger.right for ledger in self.counters.values())
+        return sum(counts.right for counts in self.counters.values())
 
     def cheers(self) -> int:
-        return sum(ledger.cheers for ledger in self.counters.values())
+        return sum(counts.cheers for counts in self.counters.values())
 
 
 def with_player(quiz: Quiz, player: str) -> Quiz:
@@ -108,23 +108,23 @@ def with_answer(quiz: Quiz, actor: str, player: str, question: QuizQuestion, cor
     """Return a copy of the quiz that includes one more answer. The answer is added to the counters
     of the process `actor`. A new player joins the quiz by answering.
     """
-    ledger = quiz.counters.get(actor, ProcessCounts())
-    scores = ledger.scores
+    counts = quiz.counters.get(actor, ProcessCounts())
+    scores = counts.scores
     if correct:
         scores = {**scores, player: scores.get(player, 0) + question.points}
-    ledger = ProcessCounts(ledger.answers + 1, ledger.right + correct, ledger.cheers, scores)
+    counts = ProcessCounts(counts.answers + 1, counts.right + correct, counts.cheers, scores)
     results = {**quiz.answered.get(question.number, {}), player: correct}
     return structs.replace(
         with_player(quiz, player) if player not in quiz.players else quiz,
-        counters={**quiz.counters, actor: ledger},
+        counters={**quiz.counters, actor: counts},
         answered={**quiz.answered, question.number: results},
     )
 
 
 def with_cheer(quiz: Quiz, actor: str) -> Quiz:
-    ledger = quiz.counters.get(actor, ProcessCounts())
-    ledger = structs.replace(ledger, cheers=ledger.cheers + 1)
-    return structs.replace(quiz, counters={**quiz.counters, actor: ledger})
+    counts = quiz.counters.get(actor, ProcessCounts())
+    counts = structs.replace(counts, cheers=counts.cheers + 1)
+    return structs.replace(quiz, counters={**quiz.counters, actor: counts})
 
 
 def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
@@ -147,16 +147,10 @@ def merge_quizzes(a: Quiz, b: Quiz) -> Quiz:
     return Quiz(
         title=max(a.title, b.title),
         players=a.players | b.players,
-        question=_later_question(a.question, b.question),
+        question=max((q for q in (a.question, b.question) if q is not None), default=None),
         counters=ledgers,
         answered=_keep_latest(given),
     )
-
-
-def _later_question(a: QuizQuestion | None, b: QuizQuestion | None) -> QuizQuestion | None:
-    if a is None or b is None:
-        return b if a is None else a
-    return max(a, b)
 
 
 def _merge_counts(a: ProcessCounts, b: ProcessCounts) -> ProcessCounts:
@@ -206,12 +200,12 @@ def encode_quiz(quiz: Quiz) -> bytes:
     index_of = {name: index for index, name in enumerate(names)}
     ledgers = {
         actor: _StoredProcessCounts(
-            ledger.answers,
-            ledger.right,
-            ledger.cheers,
-            tuple(sorted((index_of[name], points) for name, points in ledger.scores.items())),
+            counts.answers,
+            counts.right,
+            counts.cheers,
+            tuple(sorted((index_of[name], points) for name, points in counts.scores.items())),
         )
-        for actor, ledger in sorted(quiz.counters.items())
+        for actor, counts in sorted(quiz.counters.items())
     }
     given = {
         number: (
@@ -240,12 +234,12 @@ def decode_quiz(blob: bytes) -> Quiz:
             question=packed.question,
             counters={
                 actor: ProcessCounts(
-                    ledger.answers,
-                    ledger.right,
-                    ledger.cheers,
-                    {names[index]: points for index, points in ledger.scores},
+                    counts.answers,
+                    counts.right,
+                    counts.cheers,
+                    {names[index]: points for index, points in counts.scores},
                 )
-                for actor, ledger in packed.ledgers.items()
+                for actor, counts in packed.ledgers.items()
             },
             answered={
                 number: {names[index]: bool(right) for right in (0, 1) for index in results[right]}

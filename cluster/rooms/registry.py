@@ -12,7 +12,7 @@ instead, rooms would remain away from their homes after every network partition.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec import Struct
 
@@ -21,9 +21,9 @@ from cluster.effects import Records
 from cluster.membership.membership import Membership
 from cluster.store.placement import Placement
 from cluster.store.ring import partition_of
-from cluster.values.members import SUSPECT, NodeId
+from cluster.values.members import NodeId
 from cluster.values.rooms import NO_TOKEN, Checkpoint, Token, decode_checkpoint, room_key, room_of
-from cluster.values.versions import Record
+from cluster.values.versions import Record, Sibling
 
 
 class RoomPlacement:
@@ -72,8 +72,7 @@ class RoomPlacement:
 
     def is_reachable(self, name: NodeId) -> bool:
         """Return whether the named member is alive or only suspect."""
-        state = self._members.state(name)
-        return state is not None and state <= SUSPECT
+        return self._members.is_alive_or_suspect(name)
 
     def might_be_running(self, token: Token) -> bool:
         """Return whether the room process that holds the fencing token `token` might still be
@@ -81,6 +80,11 @@ class RoomPlacement:
         """
         claim = self._members.claims.get(NodeId(token.node))
         return claim is not None and self.is_reachable(claim.name) and claim.epoch == token.epoch
+
+
+def decode_checkpoints(siblings: Iterable[Sibling]) -> list[Checkpoint]:
+    """Return the room records in the siblings of a key, skipping tombstones and other values."""
+    return [c for sibling in siblings if (c := decode_checkpoint(sibling)) is not None]
 
 
 class KnownRoom(Struct):
@@ -116,11 +120,8 @@ class RoomRegistry:
             return None
         self.known.pop(room, None)
         if record is not None:
-            newest = max(
-                (c for s in record.versions.siblings if (c := decode_checkpoint(s)) is not None),
-                key=Checkpoint.sort_key,
-                default=None,
-            )
+            checkpoints = decode_checkpoints(record.versions.siblings)
+            newest = max(checkpoints, key=Checkpoint.sort_key, default=None)
             if newest is not None:
                 self.known[room] = KnownRoom(
                     partition, newest.token, newest.failed, newest.behaviour, newest.reason

@@ -153,8 +153,7 @@ class RoomRouter:
             self.on_here(Caller(number), request, fence)
             return
         call.forwarded = True
-        body = RoomAsk(number, request, fence, min(call.hops, HOPS_MAX))
-        self._out.send(home, self._members.address(home), "stream", body)
+        self._members.send(home, RoomAsk(number, request, fence, min(call.hops, HOPS_MAX)))
 
     def on_call_response(self, call_id: int, response: RoomResponse | Refusal) -> None:
         """Handle the response to a client's call to a room. The response comes from the room
@@ -257,7 +256,7 @@ class RoomRouter:
             request_id, deadline, set(others), unasked, [self._out.name], rows
         )
         for name in others:
-            self._out.send(name, self._members.address(name), "stream", RoomListAsk(number))
+            self._members.send(name, RoomListAsk(number))
         if not others:
             self._finish_query(query)
 

@@ -151,8 +151,7 @@ class RoomRunner:
         if caller.node == NOBODY:
             self.on_local(caller.number, response)
         elif caller.number and caller.node in self._members.claims:
-            address = self._members.address(caller.node)
-            self._out.send(caller.node, address, "stream", RoomAnswer(caller.number, response))
+            self._members.send(caller.node, RoomAnswer(caller.number, response))
 
     def _reply(self, process: RoomProcess, waiters: list[WaitingReply]) -> None:
         self._answered += len(waiters)
@@ -232,10 +231,10 @@ class RoomRunner:
         """Send an acknowledgement to each node that handed off this room. The states from those
         nodes have been merged and persisted by now.
         """
-        for giver, token, twin in process.handoffs:
-            if giver in self._members.claims:
-                ack = RoomHandoffAck(process.name, token, process.token, merged_duplicate=twin)
-                self._out.send(giver, self._members.address(giver), "stream", ack)
+        for sender, token, duplicate in process.handoffs:
+            if sender in self._members.claims:
+                ack = RoomHandoffAck(process.name, token, process.token, merged_duplicate=duplicate)
+                self._members.send(sender, ack)
         process.handoffs.clear()
 
     def handle_builtin_message(self, process: RoomProcess, message: QueuedMessage) -> None:
@@ -406,11 +405,8 @@ class RoomRunner:
             self._on_checkpoint_failed(process, waiters, response)
         else:
             self._checkpoints += 1
-            process.saved_state, process.size, process.calls.saved = (
-                pending.state,
-                size,
-                pending.receipts,
-            )
+            process.saved_state, process.size = pending.state, size
+            process.calls.saved = pending.receipts
             self.update_context(process, response)
             process.tries = process.retry_at = 0
             if not pending.stored and process.token == token:

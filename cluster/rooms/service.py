@@ -7,13 +7,13 @@
 from __future__ import annotations
 
 import re
-from typing import Any, Literal
+from typing import Any
 
 from msgspec.structs import replace
 
 from cluster.config import Config
 from cluster.effects import Records
-from cluster.facts import SupervisorEscalated
+from cluster.facts import ExitReason, StartReason, SupervisorEscalated
 from cluster.inputs import RequestId, RoomsQuery, TimerKey
 from cluster.membership.membership import Membership
 from cluster.messages import (
@@ -36,7 +36,7 @@ from cluster.rooms.handoff import Handoffs
 from cluster.rooms.process import Caller, QueuedMessage, RoomProcess
 from cluster.rooms.quarantine import quarantine_message
 from cluster.rooms.quiz import BEHAVIOURS, unknown_room_kind_message
-from cluster.rooms.registry import RoomPlacement, RoomRegistry
+from cluster.rooms.registry import RoomPlacement, RoomRegistry, decode_checkpoints
 from cluster.rooms.router import RoomRouter
 from cluster.rooms.runner import RoomRunner
 from cluster.rooms.supervisor import CrashedRoomStates, Escalate, GiveUp, Restart, Supervisor
@@ -51,7 +51,6 @@ from cluster.values.rooms import (
     ROOM_NAME_PATTERN,
     ROOM_TOPICS,
     Token,
-    decode_checkpoint,
     room_topic,
 )
 from cluster.values.snapshot import RoomCode, RoomCounts, RoomRow
@@ -108,7 +107,7 @@ class RoomService:
         self.handoffs = Handoffs(out, members, runner)
         self.router = RoomRouter(out, config.rooms, members, self.homes, runner)
         self._supervisor = Supervisor(config.rooms)
-        self._heirs: CrashedRoomStates[Any] = CrashedRoomStates(config.rooms)
+        self._crashed_states: CrashedRoomStates[Any] = CrashedRoomStates(config.rooms)
         self._conflicts: dict[str, None] = {}
         """Rooms on this node whose record another process has written to."""
         self._ticking = False
@@ -196,7 +195,7 @@ class RoomService:
             if home == self._out.name:
                 self._on_remote_subscription(room)
             elif home is not None and re.fullmatch(ROOM_NAME_PATTERN, room):
-                self._out.send(home, self._members.address(home), "stream", RoomWatch(room))
+                self._members.send(home, RoomWatch(room))
 
     def _on_remote_subscription(self, room: str) -> None:
         process = self.running_processes.get(room)
@@ -245,9 +244,7 @@ class RoomService:
             return
         context = process.context
         unseen = [s for s in record.versions.siblings if context.get(s.actor, 0) < s.counter]
-        if any(
-            (c := decode_checkpoint(s)) is not None and c.token != process.token for s in unseen
-        ):
+        if any(checkpoint.token != process.token for checkpoint in decode_checkpoints(unseen)):
             self._conflicts.setdefault(name)
             self.schedule_placement_check()
 
@@ -292,7 +289,7 @@ class RoomService:
             )
             self.runner.respond(caller, Refusal(503, "no worker", detail))
             return
-        name = request.room
+        name, room_count = request.room, len(self.runner.running) + len(self.claims.open)
         message = QueuedMessage(caller, request, self._out.now)
         process = self.running_processes.get(name)
         if process is not None:
@@ -300,9 +297,10 @@ class RoomService:
                 # The request waited during a pause, so another node might have applied a repeat.
                 self._verify_ownership(process)
             if fence > process.token:
-                self._fence_and_resolve(process, fence)
+                self.runner.fence_off_process(process, fence)
+                self._resolve_conflict(process)
             self.runner.deliver(process, message)
-        elif name in self.claims.open or self._has_capacity():
+        elif name in self.claims.open or room_count < self._config.rooms_max:
             self.claims.start(name, "died", messages=(message,), token_floor=fence.number)
         else:
             capacity_detail = (
@@ -310,9 +308,6 @@ class RoomService:
             )
             self.runner.respond(caller, Refusal(503, "too many rooms", capacity_detail))
         self._schedule_tick()
-
-    def _has_capacity(self) -> bool:
-        return len(self.running_processes) + len(self.claims.open) < self._config.rooms_max
 
     # --- messages from other nodes --------------------------------------------------------------
 
@@ -334,8 +329,7 @@ class RoomService:
                 self._on_remote_subscription(room)
                 return
             case RoomListAsk(number):
-                survey = RoomListAnswer(number, tuple(self.status_rows()))
-                self._out.send(sender, self._members.address(sender), "stream", survey)
+                self._members.send(sender, RoomListAnswer(number, tuple(self.status_rows())))
             case RoomListAnswer(number, rows):
                 self.router.on_room_list(number, rows, sender)
         self._schedule_tick()
@@ -354,7 +348,7 @@ class RoomService:
         process = self.running_processes.get(handoff.room)
         if process is not None and process.handoff_token == handoff.token and process.stored:
             ack = RoomHandoffAck(handoff.room, handoff.token, process.token, merged_duplicate=False)
-            self._out.send(sender, self._members.address(sender), "stream", ack)
+            self._members.send(sender, ack)
             return
         is_home = (
             self.homes.assigned_node(handoff.room) == self._out.name and not self._members.leaving
@@ -362,7 +356,7 @@ class RoomService:
         if not (self.supports_rooms and is_home):
             reason = f"{self._out.name} does not consider itself the room's home"
             ack = RoomHandoffAck(handoff.room, handoff.token, NO_TOKEN, reason)
-            self._out.send(sender, self._members.address(sender), "stream", ack)
+            self._members.send(sender, ack)
             return
         self.claims.on_handoff(ReceivedRoom(handoff, sender))
 
@@ -371,8 +365,7 @@ class RoomService:
         if process is None:
             claim = self.claims.open.get(room)
             if claim is None or claim.step == "bringing":
-                not_here = RoomNotHere(room, token)
-                self._out.send(sender, self._members.address(sender), "stream", not_here)
+                self._members.send(sender, RoomNotHere(room, token))
         elif self.homes.assigned_node(room) == sender:
             self.handoffs.enqueue(process)
             self.handoffs.start_queued()
@@ -392,10 +385,6 @@ class RoomService:
         else:
             self.handoffs.enqueue(process)
         self._schedule_tick()
-
-    def _fence_and_resolve(self, process: RoomProcess, higher_token: Token) -> None:
-        self.runner.fence_off_process(process, higher_token)
-        self._resolve_conflict(process)
 
     def on_process_paused(self) -> None:
         """Handle a pause of this node's process. Other nodes might have taken over its rooms in the
@@ -421,13 +410,19 @@ class RoomService:
             process.status, process.since = "starting", self._out.now
             self.claims.start(process.name, "merged")
 
-    def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
-        name, queue = process.name, tuple(process.queue)
+    def _stop_and_take_mailbox(
+        self, process: RoomProcess, reason: ExitReason, detail: str
+    ) -> tuple[QueuedMessage, ...]:
+        queue = tuple(process.queue)
         process.queue.clear()
         if process.keep == "heir":
-            self._heirs.store_state(name, process.token, process.state)
-        self.runner.remove(process, "crashed", crash_message)
+            self._crashed_states.store_state(process.name, process.token, process.state)
+        self.runner.remove(process, reason, detail)
         self.handoffs.forget(process)
+        return queue
+
+    def _on_crash(self, process: RoomProcess, crash_message: str) -> None:
+        name, queue = process.name, self._stop_and_take_mailbox(process, "crashed", crash_message)
         if process.pending is not None:
             if reason := self._failures.quarantine_reason(name):
                 self._quarantine(process, queue, reason)
@@ -441,17 +436,17 @@ class RoomService:
             case Escalate():
                 self._restart_all_rooms(process, queue, decision)
             case GiveUp():
-                self._stop_restarting(process, queue, decision)
+                # No node starts the room until a client opens it again.
+                window_us = self._config.restarts_window_us
+                self._out.emit(SupervisorEscalated(2, name, 1, decision.restarts, window_us))
+                self._quarantine(process, queue, "")
 
     def _restart(
-        self,
-        process: RoomProcess,
-        start_reason: Literal["crashed", "escalated"],
-        queue: tuple[QueuedMessage, ...],
+        self, process: RoomProcess, start_reason: StartReason, queue: tuple[QueuedMessage, ...]
     ) -> None:
-        inherited = self._heirs.take_state(process.name)
-        heir = inherited.state if inherited is not None else None
-        self.claims.start(process.name, start_reason, messages=queue, inherited_state=heir)
+        inherited = self._crashed_states.take_state(process.name)
+        state = inherited.state if inherited is not None else None
+        self.claims.start(process.name, start_reason, messages=queue, inherited_state=state)
 
     def _restart_all_rooms(
         self, crashed: RoomProcess, queue: tuple[QueuedMessage, ...], decision: Escalate
@@ -464,30 +459,16 @@ class RoomService:
                 1, crashed.name, len(children) + 1, decision.restarts, config.restarts_window_us
             )
         )
+        detail = f"{crashed.name} crashed too often"
         for process in children:
-            if process.keep == "heir":
-                self._heirs.store_state(process.name, process.token, process.state)
-            waiting = tuple(process.queue)
-            process.queue.clear()
-            self.runner.remove(process, "escalated", f"{crashed.name} crashed too often")
-            self.handoffs.forget(process)
+            waiting = self._stop_and_take_mailbox(process, "escalated", detail)
             self._restart(process, "escalated", waiting)
         self._restart(crashed, "escalated", queue)
-
-    def _stop_restarting(
-        self, process: RoomProcess, queue: tuple[QueuedMessage, ...], decision: GiveUp
-    ) -> None:
-        """Stop restarting a room that keeps crashing. No node starts the room until a client opens
-        it again.
-        """
-        window = self._config.restarts_window_us
-        self._out.emit(SupervisorEscalated(2, process.name, 1, decision.restarts, window))
-        self._quarantine(process, queue, "")
 
     def _quarantine(
         self, process: RoomProcess, queue: tuple[QueuedMessage, ...], reason: str
     ) -> None:
-        self._heirs.forget(process.name)
+        self._crashed_states.forget(process.name)
         # During a merge, the context already covers versions that are not in `saved_state` yet.
         blob = process.behaviour.checkpoint(
             process.saved_state if process.stored else process.state
@@ -533,10 +514,8 @@ class RoomService:
         for name, known in self.registry:
             if not known.failed and known.behaviour in BEHAVIOURS:
                 continue
-            if (
-                name in self.running_processes
-                or self.homes.assigned_node_of_partition(known.partition) != own_name
-            ):
+            home = self.homes.assigned_node_of_partition(known.partition)
+            if name in self.running_processes or home != own_name:
                 continue
             row = RoomRow(name, known.behaviour, known.token, "starting", 0, 0, 0)
             if known.failed:
@@ -574,13 +553,7 @@ class RoomService:
         """
         if not self.running_processes:
             return ""
-        process = next(iter(self.running_processes.values()))
-        more = (
-            f" and {len(self.running_processes) - 1} more"
-            if len(self.running_processes) > 1
-            else ""
-        )
-        return (
-            f"{process.to or self.homes.assigned_node(process.name) or 'a node'} to take over room "
-            f"{process.name}{more}"
-        )
+        process, *others = self.running_processes.values()
+        more = f" and {len(others)} more" if others else ""
+        target = process.to or self.homes.assigned_node(process.name) or "a node"
+        return f"{target} to take over room {process.name}{more}"

@@ -16,7 +16,7 @@ The supervisors count only the crashes of built-in rooms. For user-defined rooms
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from typing import Generic, TypeVar
 
 from msgspec import Struct
@@ -109,10 +109,7 @@ class Supervisor:
         return len(restart_times)
 
     def _crashes_most_often(self, room: str, now: int) -> bool:
-        crash_counts: dict[str, int] = {}
-        for at, crashed in self._crashes:
-            if now - at <= self._window_us:
-                crash_counts[crashed] = crash_counts.get(crashed, 0) + 1
+        crash_counts = Counter(name for at, name in self._crashes if now - at <= self._window_us)
         return crash_counts[room] == max(crash_counts.values())
 
 

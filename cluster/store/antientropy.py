@@ -126,9 +126,8 @@ class AntiEntropy:
             shared: dict[NodeId, list[int]] = {}
             for partition, owners in enumerate(ring.owners):
                 if self._out.name in owners:
-                    for owner in owners:
-                        if owner != self._out.name:
-                            shared.setdefault(owner, []).append(partition)
+                    for owner in set(owners) - {self._out.name}:
+                        shared.setdefault(owner, []).append(partition)
             for partition in self._misplaced.partitions:
                 for owner in ring.owners[partition]:
                     shared.setdefault(owner, [])
@@ -169,10 +168,9 @@ class AntiEntropy:
             duration = self._out.now - round_.started if round_ is not None else 0
             repaired = round_.repaired if round_ is not None else 0
             unresolved = comparison.differing + comparison.unready
+            peer = comparison.peer
             self._out.emit(
-                TreeCompared(
-                    comparison.peer, compared, differing_leaves, repaired, duration, unresolved
-                )
+                TreeCompared(peer, compared, differing_leaves, repaired, duration, unresolved)
             )
 
     # --- scheduling ---------------------------------------------------------------------------
@@ -249,8 +247,7 @@ class AntiEntropy:
         # Misplaced copies go first, so that their leaves fit in the response even if many other
         # partitions differ.
         roots[:0] = round_.misplaced.items()
-        address = self._members.address(peer)
-        self._out.send(peer, address, "stream", TreeRoots(self._number, digest, tuple(roots)))
+        self._members.send(peer, TreeRoots(self._number, digest, tuple(roots)))
 
     def peer_lost(self, name: NodeId) -> None:
         if self._round is not None and self._round.peer == name:
@@ -361,18 +358,10 @@ class AntiEntropy:
             if len(local_leaves) != len(remote_leaves):
                 self._abort_round(round_)
                 return
-            differing_leaves = [
-                i
-                for i, (a, b) in enumerate(zip(local_leaves, remote_leaves, strict=True))
-                if a != b
-            ]
-            stable_leaves = [
-                leaf
-                for leaf in differing_leaves
-                if not self._trees.recently_changed(partition, leaf)
-            ]
+            changed = [i for i, leaf in enumerate(local_leaves) if leaf != remote_leaves[i]]
+            stable_leaves = [i for i in changed if not self._trees.recently_changed(partition, i)]
             differing += bool(stable_leaves)
-            moving += bool(differing_leaves) and not stable_leaves
+            moving += bool(changed) and not stable_leaves
             round_.leaves_differ += len(stable_leaves)
             capacity = self._config.leaves_per_round - len(round_.leaves)
             round_.leaves.extend((partition, leaf) for leaf in stable_leaves[:capacity])
@@ -422,7 +411,7 @@ class AntiEntropy:
         keys = tuple((key, fingerprint(key, versions)) for key, versions in rows)
         number = self._next_request_number(round_)
         body = LeafKeys(number, round_.digest, partition, leaf, round_.after, upto, keys)
-        self._out.send(round_.peer, self._members.address(round_.peer), "stream", body)
+        self._members.send(round_.peer, body)
 
     def _next_request_number(self, round_: ComparisonRound) -> int:
         self._number += 1
@@ -446,18 +435,14 @@ class AntiEntropy:
                 round_.repaired += 1
             if merged != remote_versions:
                 push[key] = merged
-        for key in response.wanted:
-            local_versions = round_.rows.get(key)
-            if local_versions is not None:
-                push[key] = local_versions
+        push.update((key, round_.rows[key]) for key in response.wanted if key in round_.rows)
         round_.next = response.upto
         if not push:
             self._advance_to_next_page(round_)
             return
         round_.pushing = len(push)
         number = REPAIR_NUMBERS - self._next_request_number(round_)
-        body = LeafPush(number, round_.digest, partition, tuple(push.items()))
-        self._out.send(sender, self._members.address(sender), "stream", body)
+        self._members.send(sender, LeafPush(number, round_.digest, partition, tuple(push.items())))
 
     def on_push_response(self, number: int, sender: NodeId, error: str) -> None:
         """Handle the peer's response to the records that this node sent it. If the peer stored
@@ -481,16 +466,18 @@ class AntiEntropy:
 
     # --- responder ----------------------------------------------------------------------------
 
-    def _rejection_reason(self, ring_digest: str, sender: NodeId) -> str:
+    def _rejection_reason(self, request: TreeRoots | LeafKeys | LeafPush, sender: NodeId) -> str:
         if sender not in self._members.claims:
             return "a stranger"
-        if ring_digest != self._placement.ring.digest:
+        if request.digest != self._placement.ring.digest:
             return f"{self._out.name} follows another ring"
+        if not isinstance(request, TreeRoots) and not self._owns(request.partition):
+            return "not an owner"
         return ""
 
     def on_roots(self, roots: TreeRoots, sender: NodeId) -> None:
         """Respond to a peer's root hashes with the leaves of the partitions that differ."""
-        refused = self._rejection_reason(roots.digest, sender)
+        refused = self._rejection_reason(roots, sender)
         busy = self._round is not None and self._round.peer == sender
         if not refused and busy and self._out.name < sender:
             refused = "both began at once"
@@ -517,9 +504,7 @@ class AntiEntropy:
         """Compare a peer's page of keys with the local data, and respond. The response contains the
         records that differ and lists the keys that this node lacks.
         """
-        refused = self._rejection_reason(keys.digest, sender)
-        if not refused and not self._owns(keys.partition):
-            refused = "not an owner"
+        refused = self._rejection_reason(keys, sender)
         if not refused and keys.leaf >= self._config.tree_leaves:
             refused = "no such leaf"
         if refused:
@@ -529,9 +514,7 @@ class AntiEntropy:
 
     def on_push(self, push: LeafPush, sender: NodeId) -> None:
         """Merge the records that a peer pushed, and acknowledge them when they are on disk."""
-        refused = self._rejection_reason(push.digest, sender)
-        if not refused and not self._owns(push.partition):
-            refused = "not an owner"
+        refused = self._rejection_reason(push, sender)
         if refused:
             self._respond(sender, ReplicaWritten(push.number, refused))
             return
@@ -548,13 +531,8 @@ class AntiEntropy:
         The peer might delete a misplaced copy because of the response, so the data must be durable
         first.
         """
-
-        def on_persisted(refused: str) -> None:
-            if not refused:
-                self._respond(to, body)
-
-        self._out.persist((), on_persisted)
+        self._out.persist((), lambda error: None if error else self._respond(to, body))
 
     def _respond(self, to: NodeId, body: TreeLeaves | LeafRecords | ReplicaWritten) -> None:
         if to in self._members.claims:
-            self._out.send(to, self._members.address(to), "stream", body)
+            self._members.send(to, body)

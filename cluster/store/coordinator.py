@@ -26,7 +26,6 @@ from cluster.store.operations import (
     OpenOperations,
     Operation,
     ReplyTo,
-    WriteRequest,
 )
 from cluster.store.placement import Placement
 from cluster.store.policy import Masterless, Policy
@@ -38,6 +37,12 @@ from cluster.values.crdt import is_removal, needs_read_first
 from cluster.values.members import NodeId
 from cluster.values.rooms import room_of
 from cluster.values.typed_records import is_reserved_type
+
+_RESERVED_KEY = Refusal(
+    400,
+    "reserved key",
+    "keys under room/ are reserved for rooms; send a message to the room instead",
+)
 
 
 class Coordinator:
@@ -80,7 +85,7 @@ class Coordinator:
                 self.operations.send_response(reply_to, self._read_local(request.key))
                 return
         elif refusal is None and not (reply_to.internal or reply_to.node):
-            refusal = _check_reserved_key(request)
+            refusal = None if room_of(request.key) is None else _RESERVED_KEY
         if refusal is not None:
             self.operations.send_response(reply_to, refusal)
             return
@@ -158,7 +163,7 @@ class Coordinator:
         return ReadResponse(versions, (self._out.name,), 1 if is_owner else 0)
 
     def _check_request(self, request: DataRequest) -> Refusal | None:
-        config = self._config
+        config, architecture = self._config, self._out.config.architecture.kind
         if not request.key:
             return Refusal(400, "empty key", "the key must not be empty")
         if len(request.key) > config.key_bytes_max:
@@ -168,16 +173,14 @@ class Coordinator:
         if isinstance(request, GetRequest):
             quorum = max(request.r, request.pr)
         else:
-            if is_conditional(request) and self._out.config.architecture.kind != "majority":
+            if is_conditional(request) and architecture != "majority":
                 return UNSUPPORTED
             guarded = request.condition is not None and request.pw == CONDITION_GUARD
             quorum = request.w if guarded else max(request.w, request.pw)
             if isinstance(request, PutRequest) and (refusal := _check_put_value(request, config)):
                 return refusal
-        if quorum and self._out.config.architecture.kind != "masterless":
-            reason = (
-                f"a {self._out.config.architecture.kind} cluster doesn't support custom quorums"
-            )
+        if quorum and architecture != "masterless":
+            reason = f"a {architecture} cluster doesn't support custom quorums"
             return Refusal(400, "quorum fixed", f"{reason}; omit r, w, pr and pw")
         if quorum > self._ring.replicas:
             detail = (
@@ -241,9 +244,8 @@ class Coordinator:
                 for node in list(op.pending):
                     self._replace_replica(op, node)
                 if op.on_result is not None and not op.all_owners and not op.answered:
-                    self.reads.handle_timeout(
-                        op
-                    )  # A register update doesn't wait for slow replicas.
+                    # A register update doesn't wait for slow replicas.
+                    self.reads.handle_timeout(op)
         while self.operations.open:
             op = next(iter(self.operations.open.values()))
             if now - op.started < self._config.operation_timeout_us:
@@ -297,13 +299,3 @@ def _check_put_value(request: PutRequest, config: DataConfig) -> Refusal | None:
             f"the content type {request.content_type} is reserved for updates of typed values",
         )
     return None
-
-
-def _check_reserved_key(request: WriteRequest) -> Refusal | None:
-    if room_of(request.key) is None:
-        return None
-    return Refusal(
-        400,
-        "reserved key",
-        "keys under room/ are reserved for rooms; send a message to the room instead",
-    )

@@ -211,8 +211,7 @@ class Drain:
             self._number += 1
             owner.number = self._number
             owner.asked = tuple(sorted(assignments.get(name, ())))
-            request = DrainAsk(owner.number, owner.asked)
-            self._out.send(name, self._members.address(name), "stream", request)
+            self._members.send(name, DrainAsk(owner.number, owner.asked))
 
     def _assign_partitions(self) -> dict[NodeId, list[int]]:
         """Choose which node should fetch each of this node's remaining partitions. Return the
@@ -247,27 +246,23 @@ class Drain:
     def _update_progress(self) -> None:
         """Recompute the drain's progress, including the first condition that it is waiting for."""
         ring = self._placement.ring
-        hints = sum(depth.count for depth in self._hints.counts_by_target())
+        hint_counts = self._hints.counts_by_target()
+        hints = sum(depth.count for depth in hint_counts)
         partitions = [
             p
             for p in range(ring.partitions)
             if p in self._initial_partitions or self._records.keys(p)
         ]
-        blockers: dict[int, str] = {}
         if self._out.name in ring.members:
             blocker = f"the ring to exclude {self._out.name}"
             if not any(self._members.alive(n) for n in self._members.ring_members()):
                 blocker = "another node to take over"
-            blockers = dict.fromkeys(partitions, blocker)
+            blockers = [blocker] * len(partitions)
         else:
-            for partition in partitions:
-                if blocker := self._handoff_wait_reason(partition):
-                    blockers[partition] = blocker
-        waiting_on = next(iter(blockers.values()), "")
+            blockers = [reason for p in partitions if (reason := self._handoff_wait_reason(p))]
+        waiting_on = blockers[0] if blockers else ""
         if not waiting_on and hints:
-            waiting_on = (
-                f"{self._hints.counts_by_target()[0].target} or another node to accept its hints"
-            )
+            waiting_on = f"{hint_counts[0].target} or another node to accept its hints"
         if not waiting_on:
             waiting_on = self.rooms()
         done = self._done and not waiting_on
@@ -316,7 +311,7 @@ class Drain:
             self._transfers.incomplete_partitions(),
             self._transfers.fetch_from_draining(sender, request.must_fetch),
         )
-        self._out.send(sender, self._members.address(sender), "stream", answer)
+        self._members.send(sender, answer)
 
 
 class GracefulLeave:

@@ -18,7 +18,7 @@ Two limits apply:
 
 from __future__ import annotations
 
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Final
 
 from msgspec import Struct
@@ -117,14 +117,10 @@ class Hints:
             return []
         if not hints:
             del self._hints_by_target[target]
-        partition, key = location
-        writes: list[DiskWrite] = [DropHint(target, partition, key)]
-        remaining = self._target_counts[location] - 1
-        if remaining:
-            self._target_counts[location] = remaining
-        else:
+        self._target_counts[location] -= 1
+        if not self._target_counts[location]:
             del self._target_counts[location]
-        return writes
+        return [DropHint(target, *location)]
 
     # --- storing and querying hints -----------------------------------------------------------
 
@@ -186,15 +182,12 @@ class Hints:
         """
         cutoff = self._out.now - self._config.hint_window_us
         hints = self._hints_by_target.get(target, {})
-        expired = list(takewhile(lambda location: hints[location].at <= cutoff, hints))[
-            :EXPIRIES_MAX
-        ]
+        oldest = islice(hints, EXPIRIES_MAX)
+        expired = list(takewhile(lambda location: hints[location].at <= cutoff, oldest))
         if not expired:
             return
         oldest_created_at = hints[expired[0]].at
-        writes: list[DiskWrite] = []
-        for location in expired:
-            writes += self._remove_hint(target, location)
+        writes = [write for location in expired for write in self._remove_hint(target, location)]
         self._out.persist(tuple(writes))
         self._out.emit(HintsExpired(target, len(expired), oldest_created_at))
 
@@ -229,8 +222,7 @@ class Hints:
             self._target_by_request[number] = target
             hint_for = target if is_down else NOBODY
             write = ReplicaWrite(number, partition, key, record.versions, hint_for)
-            address = self._members.address(recipient)
-            self._out.send(recipient, address, "stream", write, traced=traced, key=key)
+            self._members.send(recipient, write, traced=traced, key=key)
             traced = False
         if drops:
             self._persist(drops)

@@ -14,6 +14,8 @@ from __future__ import annotations
 from array import array
 from collections import deque
 from collections.abc import Iterable
+from functools import reduce
+from operator import xor
 from typing import Final
 
 from msgspec import Struct
@@ -24,6 +26,9 @@ from cluster.facts import TreeRebuilt
 from cluster.messages import LeafKeys, LeafRecords
 from cluster.outbox import Outbox
 from cluster.values.versions import Record, Versions, fingerprint, merkle_leaf_index, scan_position
+
+ScanCursor = bytes
+BytesRead = int
 
 
 class MerkleLeaves:
@@ -39,7 +44,7 @@ class MerkleLeaves:
 
     def read_page(
         self, partition: int, leaf: int, after: bytes
-    ) -> tuple[list[tuple[bytes, Versions]], bytes]:
+    ) -> tuple[list[tuple[bytes, Versions]], ScanCursor]:
         """Return a page of a leaf's records after the key `after`, and the last key of that page.
 
         The returned key is empty if the page reaches the end of the leaf.
@@ -58,9 +63,8 @@ class MerkleLeaves:
         """
         rows, end = self.read_page(keys.partition, keys.leaf, keys.after)
         # The two pages can end at different keys, so the response covers only their overlap.
-        ends = [scan_position(e) for e in (end, keys.upto) if e]
         upto = min((e for e in (end, keys.upto) if e), key=scan_position, default=b"")
-        last_position = min(ends, default=None)
+        last_position = scan_position(upto) if upto else None
         remote_fingerprints = dict(keys.keys)
         records: list[tuple[bytes, Versions]] = []
         for key, versions in rows:
@@ -282,8 +286,5 @@ class MerkleTrees:
             self._totals.corrected_leaves += sum(
                 a != b for a, b in zip(old_leaves, build.leaves, strict=True)
             )
-        root = 0
-        for leaf in build.leaves:
-            root ^= leaf
         self._leaves[partition] = build.leaves
-        self._roots[partition] = root
+        self._roots[partition] = reduce(xor, build.leaves, 0)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.config import RepairConfig
-from cluster.effects import DiskWrite, DropRecord, Records
+from cluster.effects import DropRecord, Records
 from cluster.facts import CopiesDropped
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
@@ -90,9 +90,7 @@ class MisplacedCopies:
             p for p in self.partitions if owner in owners[p] and not self._is_confirmed(p, owner)
         ]
         last_compared = self._last_compared.get(owner, -1)
-        return [p for p in partitions if p > last_compared] + [
-            p for p in partitions if p <= last_compared
-        ]
+        return sorted(partitions, key=lambda p: (p <= last_compared, p))
 
     def count_confirmed_owners(self, partition: int) -> int:
         """Count the owners of a partition that have confirmed that all of this node's data for the
@@ -148,9 +146,7 @@ class MisplacedCopies:
         self.on_drop(partition)
         rows = self._records.scan(partition, after, self._config.page_bytes)
         has_hint = self._hints.has_hint
-        drops: list[DiskWrite] = [
-            DropRecord(partition, key) for key, _ in rows if not has_hint(partition, key)
-        ]
+        drops = [DropRecord(partition, key) for key, _ in rows if not has_hint(partition, key)]
         if drops:
             self._out.persist(tuple(drops))
         deleted += len(drops)

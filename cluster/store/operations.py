@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import Counter, deque
 from collections.abc import Callable
 from typing import Final
 
@@ -51,10 +51,6 @@ class ReplyTo(Struct, frozen=True):
     """
 
 
-def _empty_queue() -> deque[NodeId]:
-    return deque()
-
-
 class Operation(Struct):
     """A client operation in flight."""
 
@@ -84,7 +80,7 @@ class Operation(Struct):
     values: dict[NodeId, Versions] = {}
     replicas_differ: bool = False
     """Whether the replicas returned different versions."""
-    candidates: deque[NodeId] = field(default_factory=_empty_queue)
+    candidates: deque[NodeId] = field(default_factory=deque)
     """Nodes to contact next, in order."""
     readers: tuple[NodeId, ...] = ()
     """Nodes that were available when the read started. A node that returns later isn't queried."""
@@ -194,11 +190,7 @@ class Latencies:
 
 
 def _bucket_durations(durations: list[int]) -> DurationBuckets:
-    buckets: DurationBuckets = {}
-    for duration_us in durations:
-        bucket = duration_bucket_index(duration_us)
-        buckets[bucket] = buckets.get(bucket, 0) + 1
-    return buckets
+    return dict(Counter(map(duration_bucket_index, durations))) if durations else {}
 
 
 def _percentile(sorted_values: list[int], percent: int) -> int:
@@ -238,14 +230,8 @@ class OpenOperations:
         owners: tuple[NodeId, ...],
     ) -> Operation:
         self._number += 1
-        op = Operation(
-            number=self._number,
-            reply_to=reply_to,
-            request=request,
-            partition=partition,
-            started=self._out.now,
-            traced=self._should_trace(request),
-        )
+        traced = self._should_trace(request)
+        op = Operation(self._number, reply_to, request, partition, self._out.now, traced)
         self.open[op.number] = op
         if op.traced:
             key_label = format_key(request.key)
@@ -304,8 +290,7 @@ class OpenOperations:
         """Send a message to `node` as part of an operation, and trace it if the operation is
         traced.
         """
-        address = self._members.address(node)
-        self._out.send(node, address, "stream", body, traced=op.traced, key=op.request.key)
+        self._members.send(node, body, traced=op.traced, key=op.request.key)
 
     def finish(self, op: Operation, response: ClientResponse, outcome: Outcome) -> None:
         self.respond(op, response, outcome)
@@ -360,13 +345,9 @@ class OpenOperations:
         elif reply_to.node not in self._members.claims:
             return
         elif reply_to.relayed:
-            address = self._members.address(reply_to.node)
-            relayed = Relayed(reply_to.number, response)
-            self._out.send(reply_to.node, address, "stream", relayed, traced=traced)
+            self._members.send(reply_to.node, Relayed(reply_to.number, response), traced=traced)
         elif not isinstance(response, ReadResponse):
-            address = self._members.address(reply_to.node)
-            body = Forwarded(reply_to.number, response)
-            self._out.send(reply_to.node, address, "stream", body, traced=traced)
+            self._members.send(reply_to.node, Forwarded(reply_to.number, response), traced=traced)
 
     def abandon(self, request: RequestId) -> None:
         """Mark an operation as abandoned after its client disconnects.

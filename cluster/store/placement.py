@@ -1,7 +1,7 @@
 """Placement: the ring that this node uses, and the replicas that each read or write goes to.
 
 The ring is updated when the member set has been stable for `settle_us`, so several simultaneous
-joins cause only one change. Dead members stay in the ring. `targets` replaces each of them with the
+joins cause only one change. Dead members stay in the ring. `write_targets` replaces each of them with the
 next live member in the partition's ranking, which stores a hint (sloppy quorum; Dynamo, section
 4.6).
 """
@@ -17,7 +17,7 @@ from cluster.facts import RingChanged
 from cluster.membership.membership import Membership
 from cluster.outbox import Outbox
 from cluster.store.ring import Ring, build_layout
-from cluster.values.members import NOBODY, SUSPECT, MemberState, NodeId
+from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import RingTable
 
 
@@ -119,13 +119,6 @@ class Placement:
             self._owned = tuple(p for p, owners in enumerate(self.ring.owners) if me in owners)
         return self._owned
 
-    def _is_alive_or_suspect(self, name: NodeId) -> bool:
-        """Return whether a member is alive or only suspected. A suspect might still respond, so it
-        is contacted too.
-        """
-        state = self._members.state(name)
-        return state is not None and state <= SUSPECT
-
     def _reset_caches(self) -> None:
         """Clear the cached targets and readers after a change to the membership or the ring."""
         self._cache_version = self._members.roster.version
@@ -141,13 +134,10 @@ class Placement:
         cached = self._targets.get(partition)
         if cached is None:
             owners = self.ring.owners[partition]
-            chosen = [WriteTarget(owner) for owner in owners if self._is_alive_or_suspect(owner)]
-            unavailable = [owner for owner in owners if not self._is_alive_or_suspect(owner)]
-            fallback_nodes = iter(self.fallbacks(partition) if unavailable else ())
-            chosen += [
-                WriteTarget(node, owner)
-                for owner, node in zip(unavailable, fallback_nodes, strict=False)
-            ]
+            unavailable = [o for o in owners if not self._members.is_alive_or_suspect(o)]
+            chosen = [WriteTarget(owner) for owner in owners if owner not in unavailable]
+            if unavailable:
+                chosen += map(WriteTarget, self.fallbacks(partition), unavailable)
             cached = self._targets[partition] = tuple(chosen)
         return cached
 

@@ -92,8 +92,8 @@ class Reads:
         key = op.request.key
         if node == self._out.name:
             versions = self._replica.read(op.partition, key)
-            filling, owner = op.partition in self.receiving, self._placement.owns(op.partition)
-            self.value(op.number, node, versions, receiving=filling, owner=owner)
+            receiving, owner = op.partition in self.receiving, self._placement.owns(op.partition)
+            self.value(op.number, node, versions, receiving=receiving, owner=owner)
             return
         self._operations.send(op, node, ReplicaRead(op.number, op.partition, key))
 
@@ -200,9 +200,7 @@ class Reads:
             return True  # This is the common case.
         if op.reply_to.internal or not self._placement.uses_fallbacks:
             return True
-        if op.primaries == 0 and any(
-            is_reserved_type(s.content_type) for s in op.versions.siblings
-        ):
+        if op.primaries == 0 and any(is_reserved_type(s.content_type) for s in siblings):
             return False
         return was_ever_written(op.versions)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from cluster.effects import DiskWrite, DropRecord, PutRecord, Records
+from cluster.effects import DiskWrite, DropRecord, PutRecord, Records, StoredHint
 from cluster.facts import HintStored, SiblingsKept
 from cluster.messages import DeleteRequest, PutRequest, Refusal, UpdateRequest
 from cluster.outbox import OnDisk, Outbox, format_key
@@ -86,7 +86,7 @@ class RecordCache:
     ) -> list[tuple[bytes, Record]]:
         return self._records.leaf(partition, leaf, leaves, after, bytes_max)
 
-    def hints(self) -> Iterator[tuple[NodeId, int, bytes, int]]:
+    def hints(self) -> Iterator[StoredHint]:
         """Return all stored hints. The node reads them once at startup."""
         return self._records.hints()
 
@@ -183,21 +183,15 @@ class Replica:
         `on_repeat` receives the receipts of that attempt.
         """
         key = request.key
-        if not all(
-            self._hints.has_capacity(t, partition, key)
-            for t in self._hint_targets(partition, hint_for)
-        ):
+        hint_targets = self._hint_targets(partition, hint_for)
+        if not all(self._hints.has_capacity(t, partition, key) for t in hint_targets):
             return _TOO_MANY_HINTS
         record = self._records.load(partition, key)
         self._serial += 1
         actor = actor_for_write(
             record, self._out.name, self._out.epoch, self._serial, self._retired_serial
         )
-        before = (
-            record.versions
-            if record is not None
-            else self._reaped_keys.last_versions(partition, key)
-        )
+        before = record.versions if record else self._reaped_keys.last_versions(partition, key)
         if observed.siblings:
             before = merge(before, observed)
         write_id = request.write_id
@@ -205,13 +199,8 @@ class Replica:
             if on_repeat is not None:
                 on_repeat(applied)
             unchanged = with_receipts(before, applied)
-            self._store(
-                partition,
-                key,
-                Record(unchanged, record.local_actor if record else ""),
-                hint_for,
-                on_stored,
-            )
+            local_actor = record.local_actor if record else ""
+            self._store(partition, key, Record(unchanged, local_actor), hint_for, on_stored)
             return unchanged
         after = self._apply_request(before, actor, request)
         if isinstance(after, Refusal):
@@ -305,11 +294,9 @@ class Replica:
                 # The write is older than a delete that was already reaped.
                 self._out.persist((), on_stored)
             return
-        held = (
-            self._with_archived_receipts(key, record.versions, versions)
-            if versions.receipts
-            else record.versions
-        )
+        held = record.versions
+        if versions.receipts:
+            held = self._with_archived_receipts(key, held, versions)
         after = merge(held, versions)
         if after == record.versions and not hint_for and self._placement.owns(partition):
             self._out.persist((), on_stored)

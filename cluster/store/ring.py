@@ -9,7 +9,7 @@ imbalance and the amount of data that moves.
 
 The ring ignores liveness, so a dead member keeps its partitions. `cluster.membership.membership`
 decides which members are in the ring. `build_layout` also builds the tables for the architectures
-with a master, and `plan` previews the effect of joins and drains.
+with a master, and `plan_ring_change` previews the effect of joins and drains.
 """
 
 from __future__ import annotations
@@ -52,16 +52,10 @@ class Ring:
         """
         ranked = self._rankings.get(partition)
         if ranked is None:
-            partition_owners = self.owners[partition]
-            scored_fallbacks = sorted(
-                (-_rendezvous_score(partition, m), m)
-                for m in self.members
-                if m not in partition_owners
-            )
-            ranked = self._rankings[partition] = (
-                *partition_owners,
-                *(m for _, m in scored_fallbacks),
-            )
+            owners = self.owners[partition]
+            fallbacks = [m for m in self.members if m not in owners]
+            fallbacks.sort(key=lambda m: (-_rendezvous_score(partition, m), m))
+            ranked = self._rankings[partition] = (*owners, *fallbacks)
         return ranked
 
     def load(self) -> dict[NodeId, int]:
@@ -334,12 +328,8 @@ def _node_shares(
     for name in sorted({*before.members, *after.members}):
         incoming = tuple(move for move in moves if move.to == name)
         old_count, new_count = old_load.get(name, 0), new_load.get(name, 0)
-        outgoing_count = old_count + len(incoming) - new_count
-        shares.append(
-            NodeShare(
-                name, old_count, new_count, len(incoming), outgoing_count, _total_keys(incoming)
-            )
-        )
+        gained, lost = len(incoming), old_count + len(incoming) - new_count
+        shares.append(NodeShare(name, old_count, new_count, gained, lost, _total_keys(incoming)))
     return tuple(shares)
 
 

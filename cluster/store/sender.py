@@ -102,4 +102,4 @@ class TransferSource:
                 last = not self._records.scan(partition, rows[-1][0], 1)
         records = tuple((key, record.versions) for key, record in rows)
         page = FetchPage(fetch.number, partition, records, last, is_complete, refused, total)
-        self._out.send(requester, self._members.address(requester), "stream", page)
+        self._members.send(requester, page)

@@ -36,12 +36,12 @@ from cluster.config import ReapConfig
 from cluster.effects import DiskWrite, DropRecord, PutMeta, Records
 from cluster.facts import ReapingWaited, TombstonesReaped
 from cluster.membership.membership import Membership
-from cluster.messages import ReapAnswer, ReapAsk, ReapCommit, RecordPage, ReplicaWrite
+from cluster.messages import Partition, ReapAnswer, ReapAsk, ReapCommit, RecordPage, ReplicaWrite
 from cluster.outbox import Outbox
 from cluster.store.hints import Hints
 from cluster.store.operations import OpenOperations
 from cluster.store.placement import Placement
-from cluster.undecodable import UNDECODABLE
+from cluster.undecodable import decode_or_none
 from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.receipts import Receipts
 from cluster.values.versions import (
@@ -72,7 +72,6 @@ class _ReapedKey(Struct, frozen=True, array_like=True):
 
 
 _encode: Final = msgspec.msgpack.Encoder().encode
-_decoder: Final = msgspec.msgpack.Decoder(tuple[_ReapedKey, ...])
 
 
 class ReapedKeys:
@@ -99,14 +98,8 @@ class ReapedKeys:
 
     def load(self) -> None:
         """Load the entries that were persisted before a restart."""
-        blob = self._records.meta(REAPED_KEYS_BLOB)
-        if blob is None:
-            return
-        try:
-            entries = _decoder.decode(blob)
-        except UNDECODABLE:
-            # The data is corrupt. As after a disk loss, only the other nodes protect these keys.
-            return
+        # If the data is corrupt, only the other nodes protect these keys, as after a disk loss.
+        entries = decode_or_none(self._records.meta(REAPED_KEYS_BLOB), tuple[_ReapedKey, ...]) or ()
         self._entries = {(entry.partition, entry.key): entry for entry in entries}
 
     def free_capacity(self) -> int:
@@ -130,9 +123,7 @@ class ReapedKeys:
 
     def drop_expired(self) -> None:
         now = self._out.now
-        expired = [location for location, entry in self._entries.items() if entry.until <= now]
-        for location in expired:
-            del self._entries[location]
+        self._entries = {key: entry for key, entry in self._entries.items() if entry.until > now}
 
     def context(self, partition: int, key: bytes) -> Context:
         """Return the version vector that a deleted key had when its tombstone was removed. Return
@@ -239,13 +230,13 @@ class Reaper:
         partition, rows = self._next_partition_with_old_tombstones()
         if not rows:
             return
-        blocker = self._wait_reason()
-        if blocker:
-            self._report_wait(partition, len(rows), blocker)
-            return
+        for name in self._members_with_data():
+            if name != self._out.name and not self._members.alive(name):
+                self._report_wait(partition, len(rows), f"{name} to return")
+                return
         self._propose_removal(partition, rows)
 
-    def _next_partition_with_old_tombstones(self) -> tuple[int, RecordPage]:
+    def _next_partition_with_old_tombstones(self) -> tuple[Partition, RecordPage]:
         """Find the next batch of tombstones that are old enough to be removed. Return their
         partition and the batch. Each call scans only a limited number of bytes.
         """
@@ -296,12 +287,6 @@ class Reaper:
         """Return every known member whose disk might still contain data, including this node."""
         return tuple(n for n, claim in sorted(self._members.claims.items()) if may_have_data(claim))
 
-    def _wait_reason(self) -> str:
-        for name in self._members_with_data():
-            if name != self._out.name and not self._members.alive(name):
-                return f"{name} to return"
-        return ""
-
     def _propose_removal(self, partition: int, rows: RecordPage) -> None:
         self._number += 1
         members = self._members_with_data()
@@ -312,7 +297,7 @@ class Reaper:
         proposal = ReapAsk(self._number, partition, members, rows)
         for name in members:
             if name != self._out.name:
-                self._out.send(name, self._members.address(name), "stream", proposal)
+                self._members.send(name, proposal)
         self._vote_on_proposal(proposal, self._out.name)
 
     def _report_wait(self, partition: int, key_count: int, reason: str) -> None:
@@ -333,7 +318,7 @@ class Reaper:
             if sender != self._out.name and 0 <= index < len(round_.rows):
                 key, versions = round_.rows[index]
                 write = ReplicaWrite(0, round_.partition, key, versions)
-                self._out.send(sender, self._members.address(sender), "stream", write, key=key)
+                self._members.send(sender, write, key=key)
         if not round_.agreed:
             self._round = None
             self._report_wait(
@@ -348,7 +333,7 @@ class Reaper:
         commit = ReapCommit(round_.partition, rows)
         for name in self._members_with_data():
             if name != self._out.name:
-                self._out.send(name, self._members.address(name), "stream", commit)
+                self._members.send(name, commit)
         self.delete_records(commit)
         self._waiting_on = ""
         self._out.emit(TombstonesReaped(round_.partition, len(rows)))
@@ -392,7 +377,7 @@ class Reaper:
         if proposer == self._out.name:
             self.on_response(response, proposer)
         else:
-            self._out.send(proposer, self._members.address(proposer), "stream", response)
+            self._members.send(proposer, response)
 
     def on_commit(self, commit: ReapCommit, sender: NodeId) -> None:
         """Handle the notice that every member has agreed to remove a batch of tombstones, by

@@ -17,6 +17,7 @@ would require the former owners to be alive.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -75,6 +76,7 @@ class Throttle(Struct):
             self.level -= size
 
 
+RemainingPartitions = tuple[int, ...]
 RETRIES_MAX: Final = 10
 """Maximum delay between attempts, in retry periods. The delay grows by one period after each
 blocked attempt.
@@ -109,7 +111,7 @@ class Transfers:
         self._cancelled: set[int] = set()
         self._stored: set[int] = set()
         """Partitions whose transfer progress is stored on disk."""
-        self._choice = SourceSelector(out, config, members, placement)
+        self._selector = SourceSelector(out, config, members, placement)
         self._by_number: dict[int, int] = {}
         self._number = out.numbers
         self._throttle = Throttle(config.transfer_bytes_per_s)
@@ -165,7 +167,7 @@ class Transfers:
         """Start transfers for the partitions that this node has gained in a ring change."""
         self._alone = False
         self.source.ring_changed(old, new)
-        self._choice.ring_changed(new)
+        self._selector.ring_changed(new)
         for transfer in list(self._transfers.values()):
             self._release_source(transfer)
             transfer.retry_at = transfer.waited = 0
@@ -218,7 +220,7 @@ class Transfers:
         return not (self.receiving or self.unproven)
 
     def status_rows(self) -> tuple[TransferRow, ...]:
-        now, needed = self._out.now, self._choice.count_sources_needed()
+        now, needed = self._out.now, self._selector.count_sources_needed()
         return tuple(self._transfers[p].status_row(now, needed) for p in sorted(self._transfers))
 
     def _remove_transfer(self, partition: int) -> None:
@@ -236,16 +238,13 @@ class Transfers:
         For each of these partitions that this node owns, the member is added as a source. A
         transfer is started if none is running.
         """
-        remaining = tuple(p for p in partitions if not self._choice.has_fetched(draining_node, p))
+        remaining = tuple(p for p in partitions if not self._selector.has_fetched(draining_node, p))
         for partition in remaining:
             if partition >= self._placement.ring.partitions or not self._placement.owns(partition):
                 continue
-            transfer = self._transfers.get(partition)
-            if transfer is None:
-                transfer = self._transfers[partition] = PartitionTransfer(
-                    partition, only_drainers=True
-                )
-            transfer.drainers.add(draining_node)
+            if partition not in self._transfers:
+                self._transfers[partition] = PartitionTransfer(partition, only_drainers=True)
+            self._transfers[partition].drainers.add(draining_node)
         if remaining:
             self.run_pending()
         return remaining
@@ -283,12 +282,8 @@ class Transfers:
     def _persist_cancellations(self, request: RequestId | None = None) -> None:
         def on_persisted(refused: str) -> None:
             if request is not None:
-                error = Refusal(
-                    503,
-                    "not stored",
-                    f"the change could not be saved and will be lost on restart: {refused}",
-                )
-                self._out.reply(request, error if refused else None)
+                detail = f"the change could not be saved and will be lost on restart: {refused}"
+                self._out.reply(request, Refusal(503, "not stored", detail) if refused else None)
 
         blob = msgspec.msgpack.encode(tuple(sorted(self._cancelled)))
         self._out.persist((PutMeta("cancelled", blob),), on_persisted)
@@ -335,18 +330,18 @@ class Transfers:
         self._release_source(transfer)
 
     def _continue_transfer(self, transfer: PartitionTransfer) -> None:
-        if self._choice.is_complete(transfer):
+        if self._selector.is_complete(transfer):
             self._finish_transfer(transfer)
             return
         if not transfer.source:
-            source = self._choice.next_source(transfer)
+            source = self._selector.next_source(transfer)
             if source is None:
                 self._retry_later(transfer)
                 return
             transfer.source = source
             transfer.started = self._out.now
             transfer.started_size = transfer.current_progress.size
-            if not self._choice.is_recheck(transfer):
+            if not self._selector.is_recheck(transfer):
                 keys = transfer.current_progress.keys
                 self._out.emit(TransferStarted(transfer.partition, source, keys))
         if not self._throttle.wait_us(self._out.now):
@@ -356,7 +351,7 @@ class Transfers:
         """Schedule a later retry of a transfer, because the live members didn't have enough data.
         The retry queries all sources again.
         """
-        self._set_waiting(transfer, self._choice.describe_wait(transfer))
+        self._set_waiting(transfer, self._selector.describe_wait(transfer))
         transfer.asked.clear()
         transfer.unresponsive.clear()
 
@@ -380,10 +375,9 @@ class Transfers:
             transfer.partition,
             self._placement.ring.digest,
             transfer.current_progress.after,
-            only_if_complete=self._choice.is_recheck(transfer),
+            only_if_complete=self._selector.is_recheck(transfer),
         )
-        address = self._members.address(transfer.source)
-        self._out.send(transfer.source, address, "stream", fetch)
+        self._members.send(transfer.source, fetch)
 
     # --- receiving pages ----------------------------------------------------------------------
 
@@ -413,14 +407,11 @@ class Transfers:
             total=page.total,
             incomplete=old_progress.incomplete or not page.complete,
         )
-        number = transfer.number
         # This write is a barrier. The page counts, and the next page is requested, only when the
         # merged records are on disk.
         self._out.persist(
             self._progress_disk_writes(transfer, new_progress, last=page.last),
-            lambda refused: self._on_page_persisted(
-                transfer, number, new_progress, page.last, refused
-            ),
+            partial(self._on_page_persisted, transfer, transfer.number, new_progress, page.last),
         )
 
     def _progress_disk_writes(
@@ -472,7 +463,7 @@ class Transfers:
 
     def _finish_source(self, transfer: PartitionTransfer, new_progress: SourceProgress) -> None:
         source = transfer.source
-        sent_nothing = self._choice.is_recheck(transfer) and new_progress.incomplete
+        sent_nothing = self._selector.is_recheck(transfer) and new_progress.incomplete
         elapsed = self._out.now - transfer.started
         self._release_source(transfer)
         del transfer.progress[source]
@@ -483,12 +474,9 @@ class Transfers:
         else:
             transfer.merged.add(source)
         if not sent_nothing:
-            self._choice.mark_fetched(source, transfer.partition)
-            self._out.emit(
-                TransferFinished(
-                    transfer.partition, source, new_progress.keys, new_progress.size, elapsed
-                )
-            )
+            self._selector.mark_fetched(source, transfer.partition)
+            keys, size = new_progress.keys, new_progress.size
+            self._out.emit(TransferFinished(transfer.partition, source, keys, size, elapsed))
 
     def _report_progress(self, transfer: PartitionTransfer) -> None:
         now = self._out.now
@@ -524,9 +512,9 @@ class Transfers:
         That can happen if the transfer found too few complete replicas, and too many of the
         partition's owners have new disks.
         """
-        if len(transfer.merged) >= self._choice.count_sources_needed():
+        if len(transfer.merged) >= self._selector.count_sources_needed():
             self.unproven.discard(transfer.partition)
-        elif self._choice.count_replaced_disks(transfer.partition) >= self._config.write_quorum:
+        elif self._selector.count_replaced_disks(transfer.partition) >= self._config.write_quorum:
             self.unproven.add(transfer.partition)
 
     def peer_lost(self, name: NodeId) -> None:

@@ -129,11 +129,9 @@ class Writes:
         node = op.candidates.popleft()
         op.asked.add(node)
         op.pending = {node: NOBODY}
-        if op.forwarded_to:
-            request = self._with_write_id(op, request, repeat=True)
-        else:
+        request = self._with_write_id(op, request, repeat=op.forwarded_to)
+        if not op.forwarded_to:
             op.forwarded_to, op.first_forwarded_to = True, node
-            request = self._with_write_id(op, request, repeat=False)
         self._operations.send(op, node, Forward(op.number, request))
 
     def _with_write_id(self, op: Operation, request: WriteRequest, *, repeat: bool) -> WriteRequest:
@@ -173,17 +171,13 @@ class Writes:
             op.done.append(node)
             if not hint_for and node in self._placement.ring.owners[op.partition]:
                 op.primaries += 1
-        if op.answered:
-            if not op.pending:
-                self._operations.close(op)
-            return
-        if len(op.done) >= op.w and op.primaries >= op.pw:
+        if not op.answered and len(op.done) >= op.w and op.primaries >= op.pw:
             live_siblings = len([s for s in op.versions.siblings if s.value is not None])
             context = op.earlier_context or op.versions.context
             response = WriteResponse("ok", tuple(op.done), op.primaries, context, live_siblings)
             self._operations.respond(op, response, "ok")
-            if not op.pending:
-                self._operations.close(op)
+        if op.answered and not op.pending:
+            self._operations.close(op)
 
     def on_forward_response(
         self, operation_id: int, response: WriteResponse | Refusal, sender: NodeId = NOBODY

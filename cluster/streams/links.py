@@ -1,6 +1,6 @@
 """The two ends of a link between pipeline stages.
 
-The receiving end (`Inlet`) requests items, and the sending end (`LinkSender`) never exceeds
+The receiving end (`LinkReceiver`) requests items, and the sending end (`LinkSender`) never exceeds
 that demand. Both keep running totals, from which the sender computes its losses. On a new link, the
 loss is the items that were sent but not received. If the receiver dies, the loss is the items that
 it isn't known to have forwarded, which can overcount. Every loss is counted as long as the sender

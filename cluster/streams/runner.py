@@ -26,7 +26,7 @@ from cluster.messages import FlowAnnouncement, FlowDemand, FlowItem, FlowItems, 
 from cluster.outbox import Outbox
 from cluster.streams.pipeline import PipelineRegistry, spec_error_message
 from cluster.streams.stage import PipelineStage, StageWorker, WaitingItem
-from cluster.values.members import Claim, MemberState, NodeId
+from cluster.values.members import MemberState, NodeId
 from cluster.values.pipelines import FlowEntry, FlowSpec, StageRow
 
 RUN_TIMER = ("flow", "turn")
@@ -146,9 +146,7 @@ class Pipelines:
                 stage = self.stages[spec.name, index] = PipelineStage(
                     self._config, entry, index, now
                 )
-                worker = self._workers.get(stage.worker)
-                if worker is None:
-                    worker = self._workers[stage.worker] = StageWorker(self._config, now)
+                worker = self._workers.setdefault(stage.worker, StageWorker(self._config, now))
                 worker.stages.append(stage)
                 names.append(stage_spec.name)
         if names:
@@ -280,20 +278,13 @@ class Pipelines:
 
     def _open_link(self, stage: PipelineStage) -> None:
         """Open a new link to the upstream stage and request items, if that stage's node is alive."""
-        claim, inlet = self._live_claim(stage.neighbour_node(-1)), stage.inlet
-        if claim is None or inlet is None:
+        upstream, inlet = stage.neighbour_node(-1), stage.inlet
+        if inlet is None or not self._members.is_alive_or_suspect(upstream):
             return
         self._links += 1
-        inlet.start_new_link(self._out.numbers + self._links, claim.epoch)
+        inlet.start_new_link(self._out.numbers + self._links, self._members.claims[upstream].epoch)
         inlet.requested = stage.demand_to_send()
         self._send_demand(stage)
-
-    def _live_claim(self, name: NodeId) -> Claim | None:
-        """Return the membership record of a member that is alive or suspect, and None for any other
-        member.
-        """
-        claim = self._members.claims.get(name)
-        return claim if claim is not None and claim.state <= MemberState.SUSPECT else None
 
     def _send_demand(self, stage: PipelineStage) -> None:
         inlet = stage.inlet
@@ -332,7 +323,7 @@ class Pipelines:
 
     def _send(self, to: NodeId, body: FlowAnnouncement | FlowDemand | FlowItems) -> None:
         if self._members.state(to) is not None:
-            self._out.send(to, self._members.address(to), "stream", body)
+            self._members.send(to, body)
 
     # --- periodic checks -----------------------------------------------------------------------
 
@@ -340,21 +331,17 @@ class Pipelines:
         """Run the periodic check of the links between stages. Each stage repeats its request for
         items. The check also detects failed or restarted neighbours and missing items.
         """
-        now = self._out.now
+        now, is_live = self._out.now, self._members.is_alive_or_suspect
         self._out.set_timer(CHECK_TIMER, now + self._config.look_period_us)
         for stage in self.stages.values():
             inlet, outlet = stage.inlet, stage.outlet
-            claim = self._live_claim(stage.neighbour_node(-1)) if inlet is not None else None
-            if inlet is not None and claim is not None:
+            if inlet is not None and is_live(stage.neighbour_node(-1)):
+                claim = self._members.claims[stage.neighbour_node(-1)]
                 if inlet.broken or inlet.epoch != claim.epoch or inlet.is_stalled():
                     self._open_link(stage)
                 else:
                     self._send_demand(stage)
-            if (
-                outlet is not None
-                and not outlet.closed
-                and self._live_claim(stage.neighbour_node(+1)) is None
-            ):
+            if outlet is not None and not outlet.closed and not is_live(stage.neighbour_node(+1)):
                 outlet.close()
         if now - self._announced_at >= self._config.tell_period_us and not self._members.leaving:
             self._announced_at = now

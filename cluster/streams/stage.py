@@ -12,6 +12,8 @@ from cluster.streams.pipeline import ConstantRateSource, TokenBucket
 from cluster.values.members import NodeId
 from cluster.values.pipelines import FlowEntry, StageRow
 
+NextWorkTimeUs = int
+
 
 class WaitingItem(NamedTuple):
     number: int
@@ -243,7 +245,7 @@ class StageWorker:
             self._work = stage, stage.start_next_item(start)
             self._free_at = start + stage.spec.cost_us
 
-    def _choose_stage(self, now: int) -> tuple[int, PipelineStage] | None:
+    def _choose_stage(self, now: int) -> tuple[NextWorkTimeUs, PipelineStage] | None:
         """Return the start time and the stage of the next item to process, or None if no stage is
         ready.
         """

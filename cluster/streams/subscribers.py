@@ -33,6 +33,8 @@ from cluster.outbox import Outbox
 from cluster.values.members import MemberState, NodeId
 from cluster.values.snapshot import TopicCounts
 
+SubscriberCount = int
+
 
 class _TokenBucket:
     """A token bucket with capacity for one second of tokens, counted in millionths of a token."""
@@ -111,12 +113,8 @@ class BroadcastTracing:
         """
         out = self._out
         if self.trace_timestamp(client=True):
-            others = {
-                node: count
-                for node, count in sorted(subscribers_by_node.items())
-                if node != out.name
-            }
-            local_count = subscribers_by_node.get(out.name, 0)
+            others = dict(sorted(subscribers_by_node.items()))
+            local_count = others.pop(out.name, 0)
             out.emit(TopicPublished(format_topic(topic), 0, size, local_count, others))
 
 
@@ -235,7 +233,7 @@ class Subscribers:
                 if node == out.name:
                     self.on_deliver(body, node, out.epoch)
                 elif node in self._members.claims:
-                    out.send(node, self._members.address(node), "stream", body)
+                    self._members.send(node, body)
         return None
 
 
@@ -291,15 +289,15 @@ class SubscriberCountQuery:
         counts = {self._out.name: local_count} if local_count else {}
         self._pending[self._number] = _PendingCountQuery(request_id, command, due, others, counts)
         for member in others:
-            request = SubscribersAsk(self._number, command.topic)
-            self._out.send(member, self._members.address(member), "stream", request)
+            self._members.send(member, SubscribersAsk(self._number, command.topic))
         if len(self._pending) == 1:
             self._out.set_timer(CENSUS, due)
-        self._send_if_complete(self._number)
+        if not others:
+            self._send(self._number)
 
     def on_count_request(self, body: SubscribersAsk, sender: NodeId) -> None:
         response = SubscribersAnswer(body.number, self._subscribers.count(body.topic))
-        self._out.send(sender, self._members.address(sender), "stream", response)
+        self._members.send(sender, response)
 
     def on_count_response(self, body: SubscribersAnswer, sender: NodeId) -> None:
         census = self._pending.get(body.number)
@@ -308,17 +306,14 @@ class SubscriberCountQuery:
         census.waiting.remove(sender)
         if body.subscribers:
             census.found[sender] = body.subscribers
-        self._send_if_complete(body.number)
+        if not census.waiting:
+            self._send(body.number)
 
     def finish_timed_out(self) -> None:
         for number in [n for n, census in self._pending.items() if census.due <= self._out.now]:
             self._send(number)
         if self._pending:
             self._out.set_timer(CENSUS, min(census.due for census in self._pending.values()))
-
-    def _send_if_complete(self, query_id: int) -> None:
-        if not self._pending[query_id].waiting:
-            self._send(query_id)
 
     def _send(self, number: int) -> None:
         census = self._pending.pop(number)

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from random import Random
 
 from msgspec import Struct, field
@@ -73,6 +73,7 @@ def tree_neighbours(
 
 
 StreamKey = tuple[NodeId, int]
+MissedCount = int
 
 
 class KeptMessage(Struct, frozen=True):
@@ -212,11 +213,9 @@ class MessageLog:
             stream = self._streams.get((head.origin, head.epoch))
             if stream is None:
                 return True
-            if head.floor > stream.floor:
-                if len(stream.above) < head.floor - stream.floor:
-                    return True
-                if not all(map(stream.has_received, range(stream.floor + 1, head.floor + 1))):
-                    return True
+            gap = range(stream.floor + 1, head.floor + 1)
+            if not all(map(stream.has_received, gap)):
+                return True
             if not all(map(stream.has_received, head.above)):
                 return True
         return False
@@ -229,9 +228,8 @@ class MessageLog:
         """
         peer_heads = {(h.origin, h.epoch): h for h in heads}
         for key, stream in self._streams.items():
-            head = peer_heads.get(key)
-            floor = head.floor if head is not None else 0
-            above = frozenset(head.above) if head is not None else frozenset[int]()
+            head = peer_heads.get(key) or StreamPosition(*key, 0)
+            floor, above = head.floor, frozenset(head.above)
             span = range(max(floor, 0) + 1, stream.highest_received + 1)
             numbers = span if len(span) <= len(stream.kept) else sorted(stream.kept)
             for number in numbers:
@@ -247,17 +245,14 @@ class MessageLog:
         peer_heads = {(h.origin, h.epoch): h for h in heads}
         positions: list[StreamPosition] = []
         for key, stream in self._streams.items():
-            head = peer_heads.get(key)
-            if stream.forgotten > (head.floor if head is not None else 0):
-                lost = self._highest_evicted(stream, head)
-                if lost:
-                    positions.append(StreamPosition(*key, lost, ()))
+            head = peer_heads.get(key) or StreamPosition(*key, 0)
+            if stream.forgotten > head.floor and (lost := self._highest_evicted(stream, head)):
+                positions.append(StreamPosition(*key, lost))
         return tuple(positions)
 
-    def _highest_evicted(self, stream: PublisherStream, head: StreamPosition | None) -> int:
+    def _highest_evicted(self, stream: PublisherStream, head: StreamPosition) -> int:
         """Return the highest message number that the peer lacks and this node has evicted, or 0."""
-        floor = head.floor if head is not None else 0
-        above = frozenset(head.above) if head is not None else frozenset[int]()
+        floor, above = head.floor, frozenset(head.above)
         for number in range(stream.forgotten, max(floor, stream.forgotten - len(above) - 1), -1):
             if number not in above and number not in stream.kept and stream.has_received(number):
                 return number
@@ -343,9 +338,9 @@ class Topics:
         request: PublishCommand | SubscribeCommand | ListenCommand | TopicQuery | LinksCommand,
     ) -> BroadcastItem | Refusal | TopicHistory | None:
         match request:
-            case PublishCommand(topic, payload, apart) if apart:
+            case PublishCommand(topic, payload, direct_copies) if direct_copies:
                 refusal = self._validate(topic, payload)
-                return refusal or self.subscribers.send_to_each(topic, payload, apart)
+                return refusal or self.subscribers.send_to_each(topic, payload, direct_copies)
             case PublishCommand(topic, payload):
                 return self._validate(topic, payload) or self._publish(topic, payload, client=True)
             case SubscribeCommand(topic, subscribers):
@@ -472,23 +467,20 @@ class Topics:
         items = self._queues.pop(link, [])
         if items and self._members.state(link) is not None:
             self._flushed[link] = self._out.now
-            for page in self._split_into_pages(items):
-                self._send(link, BroadcastItems(page))
+            for page in self._paginate(items):
+                self._members.send(link, BroadcastItems(page.items))
 
-    def _split_into_pages(self, items: list[BroadcastItem]) -> list[tuple[BroadcastItem, ...]]:
-        pages: list[tuple[BroadcastItem, ...]] = []
+    def _paginate(self, items: Iterable[BroadcastItem]) -> Iterator[BroadcastItems]:
+        """Yield at least one batch. Every batch except the last has `more` set."""
         page: list[BroadcastItem] = []
         size = 0
         for item in items:
             if page and size + len(item.payload) > self._config.page_bytes:
-                pages.append(tuple(page))
+                yield BroadcastItems(tuple(page), more=True)
                 page, size = [], 0
             page.append(item)
             size += len(item.payload) + ITEM_BYTES
-        return [*pages, tuple(page)]
-
-    def _send(self, to: NodeId, body: BroadcastItems | BroadcastDigest) -> None:
-        self._out.send(to, self._members.address(to), "stream", body)
+        yield BroadcastItems(tuple(page))
 
     # --- digest exchange ----------------------------------------------------------------------
 
@@ -506,7 +498,7 @@ class Topics:
             self._send_digest(self._rng.choice(others), is_reply=False)
 
     def _send_digest(self, to: NodeId, *, is_reply: bool) -> None:
-        self._send(to, BroadcastDigest(self.ledger.stream_positions(), is_reply))
+        self._members.send(to, BroadcastDigest(self.ledger.stream_positions(), is_reply))
 
     def on_digest(self, body: BroadcastDigest, sender: NodeId) -> None:
         """Send a peer the messages that it is missing according to its digest. If this node is
@@ -515,16 +507,9 @@ class Topics:
         Recent messages are skipped, because they may still be in flight along the tree.
         """
         before = self._out.now - self._config.exchange_settle_us
-        items: list[BroadcastItem] = []
-        size, more = 0, False
-        for item in self.ledger.messages_missing_from(body.heads, before):
-            if items and size + len(item.payload) > self._config.page_bytes:
-                more = True
-                break
-            items.append(item)
-            size += len(item.payload) + ITEM_BYTES
+        page = next(self._paginate(self.ledger.messages_missing_from(body.heads, before)))
         gone = self.ledger.evicted_positions(body.heads)
-        if items or gone:
-            self._send(sender, BroadcastItems(tuple(items), gone, more, recovered=True))
+        if page.items or gone:
+            self._members.send(sender, replace(page, gone=gone, recovered=True))
         if not body.answer and self.ledger.is_behind_peer(body.heads):
             self._send_digest(sender, is_reply=True)
