@@ -28,8 +28,8 @@ def test_writes_in_one_packet_are_applied_in_order() -> None:
     partition = partition_of(KEY, 64)
     one, other = (put(EMPTY, {}, f"{n}.1.1", b"v", "text/plain", 5) for n in ("n2", "n3"))
     writes = tuple(ReplicaWrite(n, partition, KEY, v) for n, v in enumerate((one, other), 1))
-    said = next(packet for sender, _, packet in reversed(world.sent) if sender == "n2")
-    packet = replace(said, traced=False, body=Compound(writes), claims=())
+    sent = next(packet for sender, _, packet in reversed(world.sent) if sender == "n2")
+    packet = replace(sent, traced=False, body=Compound(writes), claims=())
     effects = world.node("n1").handle(Received(packet, Address("10.0.0.2:7000"), 1), world.now)
     stored = [write for e in effects if isinstance(e, Persist) for write in e.writes]
     held = [write.record.versions for write in stored if isinstance(write, PutRecord)]

@@ -1,4 +1,4 @@
-"""Files, streams and JSON are read within limits, by the shared reader and by each of its callers."""
+"""Tests of the size, time and nesting limits for reading files, streams and JSON."""
 
 from __future__ import annotations
 

@@ -22,12 +22,12 @@ class Verdict(Struct):
 
 
 class Element(Struct):
-    """The events that `set-full` records for one element of the set."""
+    """The operations that show when one element was added to the set, seen and found missing."""
 
     known: JepsenOp | None = None
-    """Time at which the element's add was acknowledged or a read first returned it."""
+    """The first operation that proved that the element exists: an acknowledged add, or a read."""
     last_present: JepsenOp | None = None
-    """Latest invocation of a read that returned the element."""
+    """The start event of the most recently started read whose result contained the element."""
     last_absent: JepsenOp | None = None
 
 
@@ -122,8 +122,8 @@ def _judged(
 
 
 def everywhere(history: list[JepsenOp], add: str = "add") -> Verdict:
-    """Check that every final read has every acknowledged element, which is stricter than
-    `set_full`.
+    """Check that each read at the end of the test returns every element whose addition was
+    acknowledged. This is stricter than the `set_full` checker.
     """
     done = {
         frozen(b.value)

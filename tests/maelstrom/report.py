@@ -20,15 +20,18 @@ GUIDE = {
     ("line", 10, "constant"): (12.01, 86, 193, 224),
     ("grid", 10, "constant"): (None, 11, 56, 72),
 }
-"""Maelstrom's guide, 25 nodes and 100 operations/s: messages/op, then p50, p99 and maximum in ms.
+"""The results that Maelstrom's guide publishes for 25 nodes and 100 operations per second. Each has
+the messages per operation, and the median, 99th percentile and maximum latency in milliseconds.
 """
 
 BARS = ((30.0, 400, 600), (20.0, 1_000, 2_000))
-"""Limits of Fly.io's Gossip Glomers 3d and 3e: messages/op, then median and maximum in ms."""
+"""The pass limits of Fly.io's broadcast challenges (Gossip Glomers 3d and 3e). Each has the
+messages per operation, and the median and maximum latency in milliseconds.
+"""
 
 
 class Result(Struct):
-    """The checked result of one test."""
+    """The outcome of one Maelstrom test, with the verdict of each history checker."""
 
     valid: bool
     operations: int
@@ -36,7 +39,7 @@ class Result(Struct):
     verdicts: dict[str, Verdict]
 
     def latency(self, quantile: str) -> int:
-        """A percentile of the time until an element is stable, in milliseconds."""
+        """Return a percentile of the time until all reads see an added element, in milliseconds."""
         found = self.verdicts["set-full"].notes["stable-latencies"]
         return cast("dict[str, int]", found)[quantile]
 
@@ -63,22 +66,22 @@ def judge(runner: Runner, workload: str) -> Result:
 
 def lines(runner: Runner, result: Result, options: Options, given: bool) -> list[str]:
     """Return the lines of the report."""
-    told = [f"seed {options.seed}: {options.nodes} nodes, {options.rate:g} operations/s"]
-    told[0] += f" for {options.seconds:g} s, {options.latency_ms} ms {options.distribution}"
-    told[0] += f", {runner.partitions} partitions" if options.partition else ""
+    output = [f"seed {options.seed}: {options.nodes} nodes, {options.rate:g} operations/s"]
+    output[0] += f" for {options.seconds:g} s, {options.latency_ms} ms {options.distribution}"
+    output[0] += f", {runner.partitions} partitions" if options.partition else ""
     by = Counter((b.f, e.kind if e else "open") for b, e in pair_with_completions(runner.history))
-    told += [f"  {f:<10} {kind:<5} {count:>6,}" for (f, kind), count in sorted(by.items())]
-    told.append(
+    output += [f"  {f:<10} {kind:<5} {count:>6,}" for (f, kind), count in sorted(by.items())]
+    output.append(
         f"  messages between nodes {runner.server_messages:,}"
         f" ({result.messages_per_op:.2f} per operation, {runner.dropped:,} lost),"
         f" with clients {runner.client_messages:,}"
     )
     for name, verdict in result.verdicts.items():
-        told.append(f"  {name}: {'valid' if verdict.valid else 'NOT VALID'}")
-        told += [f"    {key} {value}" for key, value in verdict.notes.items()]
+        output.append(f"  {name}: {'valid' if verdict.valid else 'NOT VALID'}")
+        output += [f"    {key} {value}" for key, value in verdict.notes.items()]
     if "set-full" in result.verdicts and options.workload == "broadcast":
-        told += _beside(result, options, given)
-    return [*told, "Everything looks good." if result.valid else "Something is wrong."]
+        output += _beside(result, options, given)
+    return [*output, "Everything looks good." if result.valid else "Something is wrong."]
 
 
 def _beside(result: Result, options: Options, given: bool) -> list[str]:
@@ -86,17 +89,17 @@ def _beside(result: Result, options: Options, given: bool) -> list[str]:
     if (options.nodes, options.rate) != (25, 100.0) or options.partition:
         return []
     ours = (result.messages_per_op, *(result.latency(q) for q in ("0.5", "0.99", "1")))
-    told = ["                                msgs/op   p50 ms   p99 ms   max ms"]
-    told.append(_row("this run", *ours))
+    table = ["                                msgs/op   p50 ms   p99 ms   max ms"]
+    table.append(_row("this run", *ours))
     theirs = GUIDE.get((options.topology, options.latency_ms, options.distribution))
     if given and theirs:
-        told.append(_row(f"Maelstrom's guide, {options.topology}", *theirs))
+        table.append(_row(f"Maelstrom's guide, {options.topology}", *theirs))
     if options.latency_ms == 100 and options.distribution == "constant":
         for name, (messages, median, most) in zip(("3d", "3e"), BARS, strict=True):
             met = ours[0] < messages and ours[1] < median and ours[3] < most
             row = _row(f"Gossip Glomers {name}, below", messages, median, None, most)
-            told.append(row + ("   met" if met else "   not met"))
-    return told
+            table.append(row + ("   met" if met else "   not met"))
+    return table
 
 
 def _row(name: str, messages: float | None, *latencies: int | None) -> str:

@@ -101,7 +101,7 @@ def arguments() -> argparse.ArgumentParser:
 
 
 def elle_words(op: JepsenOp, workload: str) -> JepsenOp:
-    """Convert an operation for export: a broadcast is a set add, and a counter add is a count."""
+    """Return an operation with its name for export: "add" for a broadcast, "count" for an increment."""
     if op.f == "broadcast":
         return replace(op, f="add")
     return replace(op, f="count") if op.f == "add" and "counter" in workload else op

@@ -80,7 +80,7 @@ class Client:
 
 
 class Runner:
-    """One test, from `init` to the final reads."""
+    """Runs one Maelstrom test: initializes the nodes, sends the load, and reads the final state."""
 
     def __init__(self, options: Options, clock: Clock, deliver: Callable[[str, bytes], None]):
         self.options = options
@@ -110,7 +110,7 @@ class Runner:
     # --- the network ----------------------------------------------------------------------------
 
     def wrote(self, data: bytes) -> None:
-        """Handle a line that a node wrote."""
+        """Handle one JSON message that a node printed on its standard output."""
         line = msgspec.json.decode(data, type=Envelope)
         if not line.dest.startswith("n"):
             self.client_messages += 1
@@ -140,7 +140,7 @@ class Runner:
     # --- the phases -----------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Start the first phase, which schedules the others."""
+        """Start the test by initializing the nodes. Each phase then schedules the next phase."""
         for i, name in enumerate(self.names):
             asked = {"type": "init", "msg_id": 0, "node_id": name, "node_ids": self.names}
             self._say(f"c{i}", name, asked)

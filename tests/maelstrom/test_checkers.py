@@ -31,9 +31,12 @@ def note(verdict: Verdict, name: str) -> Any:
 
 
 def test_invocation_is_paired_with_its_completion_or_none() -> None:
-    told = history((0, "invoke", "read", None, 0), (1, "invoke", "read", None, 1))
-    told += [JepsenOp(2, 0, "ok", "read", [], 2_000)]
-    assert pair_with_completions(told) == [(told[0], told[2]), (told[1], None)]
+    operations = history((0, "invoke", "read", None, 0), (1, "invoke", "read", None, 1))
+    operations += [JepsenOp(2, 0, "ok", "read", [], 2_000)]
+    assert pair_with_completions(operations) == [
+        (operations[0], operations[2]),
+        (operations[1], None),
+    ]
 
 
 def test_element_in_every_later_read_is_stable_immediately() -> None:

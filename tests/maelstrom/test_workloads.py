@@ -72,7 +72,7 @@ def figures(
 
 @pytest.mark.slow
 def test_broadcast_meets_the_gossip_glomers_3d_limits() -> None:
-    """Fly.io's Gossip Glomers 3d: 25 nodes, 100 ms, 100 operations/s."""
+    """Fly.io's broadcast challenge uses 25 nodes, 100 ms of latency and 100 requests per second."""
     result = figures(flush_ms=20)
     assert result.messages_per_op < 30
     assert result.latency("0.5") < 400

@@ -35,8 +35,9 @@ CLIENTS = 4
 KEYS = 3
 SERVES_WITHIN_US = 20 * SECOND
 STORM: tuple[FaultsName, ...] = ("kills", "pauses", "partitions", "lossy", "disks", "clocks")
-SPARED = ("join", "leave")
-"""Only one node's disk is ever wiped or corrupted, so a majority of the disks stays intact."""
+"""The kinds of fault. Only one node's disk is wiped or corrupted, so a majority stays intact."""
+EXCLUDED_FAULTS = ("join", "leave")
+"""The faults that are never injected, so that the set of members stays fixed."""
 
 
 @dataclass
@@ -70,11 +71,11 @@ class Storm:
             episode
             for name in STORM
             for episode in generate_faults(replace(options, faults=name))
-            if episode.kind not in SPARED
+            if episode.kind not in EXCLUDED_FAULTS
         ]
         found.sort(key=lambda e: (e.at, e.kind, e.subject))
-        # Each kind of fault has its own full schedule, so the combined schedule uses only every second
-        # fault.
+        # The merged schedules contain many faults. Depending on the seed, keep all of them, every
+        # second fault or every third fault.
         chosen = found[:: 1 + self.seed % 3]
         return tuple(replace(e, number=i) for i, e in enumerate(chosen, 1))
 
@@ -162,8 +163,8 @@ class Storm:
 def _ended(operation: ClientOperation, response: Response | None, now: int) -> ClientOperation:
     match response:
         case ReadResponse(versions):
-            told = tuple(s.value.decode() for s in versions.siblings if s.value is not None)
-            return replace(operation, ended=now, outcome="ok", read_values=told)
+            values = tuple(s.value.decode() for s in versions.siblings if s.value is not None)
+            return replace(operation, ended=now, outcome="ok", read_values=values)
         case WriteResponse(outcome="ok"):
             return replace(operation, ended=now, outcome="ok")
         case Refusal():

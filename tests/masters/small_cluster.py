@@ -21,7 +21,7 @@ PATIENCE_US = 5 * SECOND
 
 
 class Mastered:
-    """A simulated cluster of five founding nodes that have agreed on a master."""
+    """A simulated cluster of five initial nodes that have agreed on a master."""
 
     def __init__(self, kind: ArchitectureName, seed: int = 1, queue_max: int = 64) -> None:
         architecture = ArchitectureConfig(kind=kind, founders=FOUNDERS, queue_max=queue_max)
@@ -84,7 +84,7 @@ class Mastered:
         ]
 
     def told(self, kind: type) -> list[Fact]:
-        """Return all facts of one type so far."""
+        """Return all events of one type that the nodes have reported so far."""
         return [fact for fact in self.facts if isinstance(fact.payload, kind)]
 
     def copies(self, name: str) -> dict[bytes, str]:

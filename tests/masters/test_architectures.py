@@ -27,29 +27,29 @@ KINDS: tuple[ArchitectureName, ...] = ("single", "primary", "failover", "majorit
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_write_through_any_node_is_readable_through_every_node(kind: ArchitectureName) -> None:
-    them = Mastered(kind)
+    cluster = Mastered(kind)
     for number, name in enumerate(FOUNDERS):
-        assert them.put(name, f"k{number}", f"v{number}") == "ok"
+        assert cluster.put(name, f"k{number}", f"v{number}") == "ok"
     for number in range(5):
-        assert {them.get(name, f"k{number}") for name in FOUNDERS} == {f"v{number}"}
+        assert {cluster.get(name, f"k{number}") for name in FOUNDERS} == {f"v{number}"}
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_counters_and_deletes_work_in_every_architecture(kind: ArchitectureName) -> None:
-    them = Mastered(kind)
+    cluster = Mastered(kind)
     for name in FOUNDERS:
-        answer = them.ask(name, UpdateRequest(b"votes", CounterAdd(2)))
+        answer = cluster.ask(name, UpdateRequest(b"votes", CounterAdd(2)))
         assert isinstance(answer, WriteResponse)
         assert answer.outcome == "ok"
-    counted = them.ask("n4", GetRequest(b"votes"))
+    counted = cluster.ask("n4", GetRequest(b"votes"))
     assert isinstance(counted, ReadResponse)
     assert type_and_value(counted.versions) == ("counter", 10)
-    assert them.put("n2", "gone", "soon") == "ok"
-    read = them.ask("n3", GetRequest(b"gone"))
+    assert cluster.put("n2", "gone", "soon") == "ok"
+    read = cluster.ask("n3", GetRequest(b"gone"))
     assert isinstance(read, ReadResponse)
-    deleted = them.ask("n3", DeleteRequest(b"gone", read.versions.context))
+    deleted = cluster.ask("n3", DeleteRequest(b"gone", read.versions.context))
     assert isinstance(deleted, WriteResponse)
-    assert {them.get(name, "gone") for name in FOUNDERS} == {""}
+    assert {cluster.get(name, "gone") for name in FOUNDERS} == {""}
 
 
 @pytest.mark.parametrize("kind", KINDS[:4])
@@ -63,11 +63,11 @@ def test_client_quorum_is_rejected_if_the_architecture_fixes_it(
 
 @pytest.mark.parametrize("seed", range(1, 9))
 def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None:
-    them = Mastered("majority", seed)
+    cluster = Mastered("majority", seed)
     done = unknown = refused = 0
 
     def read(name: str) -> ReadResponse | None:
-        answer = them.ask(name, GetRequest(b"seats"))
+        answer = cluster.ask(name, GetRequest(b"seats"))
         return answer if isinstance(answer, ReadResponse) else None
 
     def add(before: ReadResponse) -> PutRequest:
@@ -78,13 +78,13 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
 
     for turn in range(12):
         if turn == 6:
-            them.world.kill("n1")
+            cluster.world.kill("n1")
         live = [name for name in FOUNDERS if turn < 6 or name != "n1"]
         a, b = live[turn % len(live)], live[(turn + 1) % len(live)]
         # Both clients read the same version, so one of their conditional writes must fail.
         reads = read(a), read(b)
         for name, before in zip((a, b), reads, strict=True):
-            answer = them.ask(name, add(before)) if before is not None else None
+            answer = cluster.ask(name, add(before)) if before is not None else None
             match answer:
                 case WriteResponse(outcome="ok"):
                     done += 1
@@ -93,8 +93,8 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
                 case Refusal(status=412):
                     refused += 1
                 case _:
-                    them.wait(1)
-    them.wait(3)
+                    cluster.wait(1)
+    cluster.wait(3)
     last = read("n3")
     assert last is not None
     assert done <= int(last.versions.siblings[0].value or b"") <= done + unknown
@@ -103,19 +103,19 @@ def test_conditional_writes_under_majority_lose_no_increments(seed: int) -> None
 
 
 def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
-    them = Mastered("majority")
+    cluster = Mastered("majority")
 
     def outcome(answer: Response | None) -> str:
         return answer.error if isinstance(answer, Refusal) else getattr(answer, "outcome", "")
 
     new = PutRequest(b"seat", b"ada", unchanged=True)
-    assert [outcome(them.ask(name, new)) for name in ("n2", "n4")] == ["ok", "changed"]
-    first = them.ask("n3", GetRequest(b"seat"))
+    assert [outcome(cluster.ask(name, new)) for name in ("n2", "n4")] == ["ok", "changed"]
+    first = cluster.ask("n3", GetRequest(b"seat"))
     assert isinstance(first, ReadResponse)
     gone = DeleteRequest(b"seat", first.versions.context, unchanged=True)
-    assert [outcome(them.ask(name, gone)) for name in ("n2", "n4")] == ["ok", "changed"]
+    assert [outcome(cluster.ask(name, gone)) for name in ("n2", "n4")] == ["ok", "changed"]
     late = PutRequest(b"seat", b"bob", context=first.versions.context, unchanged=True)
-    assert [outcome(them.ask("n5", put)) for put in (late, new)] == ["changed", "ok"]
+    assert [outcome(cluster.ask("n5", put)) for put in (late, new)] == ["changed", "ok"]
 
 
 # --- single and primary --------------------------------------------------------------------------
@@ -125,29 +125,29 @@ def test_majority_creates_a_key_only_once_until_it_is_deleted() -> None:
 def test_cluster_rejects_all_requests_while_its_fixed_master_is_dead(
     kind: ArchitectureName,
 ) -> None:
-    them = Mastered(kind)
-    assert them.put("n3", "k", "v") == "ok"
-    them.world.kill("n1")
-    them.wait(2)
+    cluster = Mastered(kind)
+    assert cluster.put("n3", "k", "v") == "ok"
+    cluster.world.kill("n1")
+    cluster.wait(2)
     for name in FOUNDERS[1:]:
-        assert them.put(name, "k", "w") == "no master"
-        assert them.get(name, "k") == "!no master"
-    them.start("n1")
-    them.wait(3)
-    assert them.get("n4", "k") == "v"
+        assert cluster.put(name, "k", "w") == "no master"
+        assert cluster.get(name, "k") == "!no master"
+    cluster.start("n1")
+    cluster.wait(3)
+    assert cluster.get("n4", "k") == "v"
 
 
 def test_pending_write_is_indeterminate_and_later_writes_are_rejected_when_master_dies() -> None:
-    them = Mastered("single")
+    cluster = Mastered("single")
     box: list[Response | None] = []
-    them.world.ask("n2", PutRequest(b"k", b"v"), box.append)
-    them.world.kill("n1")
-    assert them.until(lambda: bool(box))
+    cluster.world.ask("n2", PutRequest(b"k", b"v"), box.append)
+    cluster.world.kill("n1")
+    assert cluster.until(lambda: bool(box))
     answer = box[0]
     assert isinstance(answer, WriteResponse)
     assert answer.outcome == "maybe written"
-    them.wait(2)
-    refused = them.ask("n2", PutRequest(b"k", b"v"))
+    cluster.wait(2)
+    refused = cluster.ask("n2", PutRequest(b"k", b"v"))
     assert isinstance(refused, Refusal)
     assert (refused.status, refused.error) == (503, "no master")
     assert "n1" in refused.detail
@@ -155,21 +155,21 @@ def test_pending_write_is_indeterminate_and_later_writes_are_rejected_when_maste
 
 @pytest.mark.wording
 def test_wording_of_a_write_rejected_because_the_master_is_dead() -> None:
-    them = Mastered("single")
-    them.world.kill("n1")
-    them.wait(2)
-    refused = them.ask("n2", PutRequest(b"k", b"v"))
+    cluster = Mastered("single")
+    cluster.world.kill("n1")
+    cluster.wait(2)
+    refused = cluster.ask("n2", PutRequest(b"k", b"v"))
     assert isinstance(refused, Refusal)
     assert refused.detail == "not written: the master, n1, is marked as dead"
 
 
 def test_bounded_queue_rejects_the_overflow_and_serves_the_rest() -> None:
-    them = Mastered("primary", queue_max=8)
+    cluster = Mastered("primary", queue_max=8)
     answers: list[Response | None] = []
     for number in range(50):
-        them.world.ask("n1", PutRequest(b"k%d" % number, b"v"), answers.append)
-    assert them.node("n1").policy.queued() == 8
-    assert them.until(lambda: len(answers) == 50)
+        cluster.world.ask("n1", PutRequest(b"k%d" % number, b"v"), answers.append)
+    assert cluster.node("n1").policy.queued() == 8
+    assert cluster.until(lambda: len(answers) == 50)
     refused = [a for a in answers if isinstance(a, Refusal)]
     assert len(refused) == 50 - 9
     assert {r.error for r in refused} == {"overload"}
@@ -178,303 +178,305 @@ def test_bounded_queue_rejects_the_overflow_and_serves_the_rest() -> None:
 
 @pytest.mark.slow
 def test_unbounded_queue_executes_requests_that_have_timed_out() -> None:
-    them = Mastered("primary", queue_max=0)
+    cluster = Mastered("primary", queue_max=0)
     answers: list[Response | None] = []
     for number in range(3_000):
-        them.world.ask("n1", PutRequest(b"k%d" % number, b"v"), answers.append)
-    assert them.until(lambda: len(answers) == 3_000)
+        cluster.world.ask("n1", PutRequest(b"k%d" % number, b"v"), answers.append)
+    assert cluster.until(lambda: len(answers) == 3_000)
     late = [a for a in answers if isinstance(a, WriteResponse) and a.outcome == "maybe written"]
     assert late
-    waiting = them.node("n1").policy.queued()
+    waiting = cluster.node("n1").policy.queued()
     assert waiting >= len(late) - 2
-    assert them.until(lambda: not them.node("n1").policy.queued(), 60)
-    them.wait(1)
-    assert them.get("n2", "k2999") == "v"
+    assert cluster.until(lambda: not cluster.node("n1").policy.queued(), 60)
+    cluster.wait(1)
+    assert cluster.get("n2", "k2999") == "v"
 
 
 def test_worker_death_moves_most_partitions() -> None:
-    them = Mastered("primary")
+    cluster = Mastered("primary")
     for number in range(40):
-        assert them.put("n1", f"k{number}", f"v{number}") == "ok"
-    before = them.node("n1").placement.ring
-    them.world.kill("n3")
-    assert them.until(lambda: "n3" not in them.node("n1").placement.ring.members, 4)
-    after = them.node("n1").placement.ring
+        assert cluster.put("n1", f"k{number}", f"v{number}") == "ok"
+    before = cluster.node("n1").placement.ring
+    cluster.world.kill("n3")
+    assert cluster.until(lambda: "n3" not in cluster.node("n1").placement.ring.members, 4)
+    after = cluster.node("n1").placement.ring
     moved = sum(a != b for a, b in zip(before.owners, after.owners, strict=True))
     assert moved > after.partitions / 2
-    them.wait(3)
+    cluster.wait(3)
     lost = {p for p, owners in enumerate(before.owners) if owners == ("n3",)}
     for number in range(40):
         key = f"k{number}"
-        found = them.get("n4", key)
+        found = cluster.get("n4", key)
         held_by_n3 = found == ""
         assert held_by_n3 or found == f"v{number}"
     assert lost
-    them.start("n3")
-    assert them.until(lambda: "n3" in them.node("n1").placement.ring.members)
-    assert them.until(lambda: all(them.get("n4", f"k{i}") == f"v{i}" for i in range(40)), 30)
+    cluster.start("n3")
+    assert cluster.until(lambda: "n3" in cluster.node("n1").placement.ring.members)
+    assert cluster.until(lambda: all(cluster.get("n4", f"k{i}") == f"v{i}" for i in range(40)), 30)
 
 
 # --- failover ------------------------------------------------------------------------------------
 
 
 def test_next_node_takes_over_from_a_dead_master_and_keeps_replicated_writes() -> None:
-    them = Mastered("failover")
-    assert them.put("n4", "k", "v") == "ok"
-    them.wait(0.1)
-    them.world.kill("n1")
-    assert them.until(lambda: them.rule("n5").master == "n2", 4)
-    assert them.get("n5", "k") == "v"
-    assert them.put("n5", "k", "w") == "ok"
-    them.start("n1")
-    them.wait(2)
-    assert them.masters() == ["n2"], "who comes back follows whoever is there"
-    assert them.get("n1", "k") == "w"
-    assert not them.told(WritesDiscarded)
+    cluster = Mastered("failover")
+    assert cluster.put("n4", "k", "v") == "ok"
+    cluster.wait(0.1)
+    cluster.world.kill("n1")
+    assert cluster.until(lambda: cluster.rule("n5").master == "n2", 4)
+    assert cluster.get("n5", "k") == "v"
+    assert cluster.put("n5", "k", "w") == "ok"
+    cluster.start("n1")
+    cluster.wait(2)
+    assert cluster.masters() == ["n2"], "who comes back follows whoever is there"
+    assert cluster.get("n1", "k") == "w"
+    assert not cluster.told(WritesDiscarded)
 
 
 def test_resumed_master_causes_the_writes_of_its_successor_to_be_discarded() -> None:
-    them = Mastered("failover")
-    them.world.pause("n1")
-    assert them.until(lambda: them.rule("n3").master == "n2", 6)
+    cluster = Mastered("failover")
+    cluster.world.pause("n1")
+    assert cluster.until(lambda: cluster.rule("n3").master == "n2", 6)
     for number in range(10):
-        assert them.put("n3", f"k{number}", "acknowledged") == "ok"
-    them.world.resume("n1")
-    assert them.until(lambda: them.masters() == ["n1"], 4)
-    them.wait(1)
-    assert [them.get("n4", f"k{number}") for number in range(10)] == [""] * 10
-    discarded = them.told(WritesDiscarded)
+        assert cluster.put("n3", f"k{number}", "acknowledged") == "ok"
+    cluster.world.resume("n1")
+    assert cluster.until(lambda: cluster.masters() == ["n1"], 4)
+    cluster.wait(1)
+    assert [cluster.get("n4", f"k{number}") for number in range(10)] == [""] * 10
+    discarded = cluster.told(WritesDiscarded)
     assert [(f.node, f.payload.count, f.payload.master) for f in discarded] == [("n2", 10, "n1")]  # type: ignore[union-attr]
 
 
 def test_partition_creates_two_masters_and_healing_loses_the_writes_of_one() -> None:
-    them = Mastered("failover")
-    assert them.put("n1", "before", "v") == "ok"
-    them.cut("n1", "n2")
-    assert them.until(lambda: them.masters() == ["n1", "n3"], 10)
-    assert them.put("n2", "here", "v") == "ok"
-    assert them.put("n5", "there", "v") == "ok"
-    them.heal()
-    assert them.until(lambda: them.masters() == ["n1"])
-    them.wait(2)
-    assert [them.get("n4", key) for key in ("before", "here", "there")] == ["v", "v", ""]
-    copies = [them.copies(name) for name in FOUNDERS]
+    cluster = Mastered("failover")
+    assert cluster.put("n1", "before", "v") == "ok"
+    cluster.cut("n1", "n2")
+    assert cluster.until(lambda: cluster.masters() == ["n1", "n3"], 10)
+    assert cluster.put("n2", "here", "v") == "ok"
+    assert cluster.put("n5", "there", "v") == "ok"
+    cluster.heal()
+    assert cluster.until(lambda: cluster.masters() == ["n1"])
+    cluster.wait(2)
+    assert [cluster.get("n4", key) for key in ("before", "here", "there")] == ["v", "v", ""]
+    copies = [cluster.copies(name) for name in FOUNDERS]
     assert all(copy == copies[0] for copy in copies)
-    ended = [fact for fact in them.told(TermEnded) if fact.node == "n3"]
+    ended = [fact for fact in cluster.told(TermEnded) if fact.node == "n3"]
     assert len(ended) == 1
 
 
 def test_follower_that_missed_writes_resynchronizes_fully() -> None:
-    them = Mastered("failover")
-    network = them.world.network
+    cluster = Mastered("failover")
+    network = cluster.world.network
     network.cut(NodeId("n1"), NodeId("n4"))
     for number in range(5):
-        assert them.put("n1", f"k{number}", "v") == "ok"
+        assert cluster.put("n1", f"k{number}", "v") == "ok"
     network.heal()
-    assert them.until(lambda: them.copies("n4") == them.copies("n1"), 3)
+    assert cluster.until(lambda: cluster.copies("n4") == cluster.copies("n1"), 3)
 
 
 def test_paused_follower_does_not_take_over_when_it_resumes() -> None:
-    them = Mastered("failover")
-    them.world.pause("n2")
-    them.wait(2)
-    them.world.resume("n2")
-    them.wait(2)
-    assert them.masters() == ["n1"]
-    assert len(them.told(TermBegan)) == 1
+    cluster = Mastered("failover")
+    cluster.world.pause("n2")
+    cluster.wait(2)
+    cluster.world.resume("n2")
+    cluster.wait(2)
+    assert cluster.masters() == ["n1"]
+    assert len(cluster.told(TermBegan)) == 1
 
 
 # --- majority ------------------------------------------------------------------------------------
 
 
 def test_minority_side_rejects_writes_and_nothing_is_lost() -> None:
-    them = Mastered("majority")
-    assert them.masters() == ["n1"]
-    assert them.put("n5", "k", "before") == "ok"
-    them.cut("n1", "n2")
-    assert them.until(lambda: them.masters() == ["n3"] or len(them.masters()) == 1, 6)
-    assert them.until(lambda: them.masters() != ["n1"] and len(them.masters()) == 1, 6)
-    master = them.masters()[0]
+    cluster = Mastered("majority")
+    assert cluster.masters() == ["n1"]
+    assert cluster.put("n5", "k", "before") == "ok"
+    cluster.cut("n1", "n2")
+    assert cluster.until(lambda: cluster.masters() == ["n3"] or len(cluster.masters()) == 1, 6)
+    assert cluster.until(lambda: cluster.masters() != ["n1"] and len(cluster.masters()) == 1, 6)
+    master = cluster.masters()[0]
     assert master in ("n3", "n4", "n5")
     for name in ("n1", "n2"):
-        assert them.put(name, "k", "minority") in ("no master", "not the master")
-    assert them.put("n4", "k", "majority") == "ok"
-    them.heal()
-    them.wait(3)
-    assert {them.get(name, "k") for name in FOUNDERS} == {"majority"}
-    copies = [them.copies(name) for name in FOUNDERS]
+        assert cluster.put(name, "k", "minority") in ("no master", "not the master")
+    assert cluster.put("n4", "k", "majority") == "ok"
+    cluster.heal()
+    cluster.wait(3)
+    assert {cluster.get(name, "k") for name in FOUNDERS} == {"majority"}
+    copies = [cluster.copies(name) for name in FOUNDERS]
     assert all(copy == copies[0] for copy in copies)
 
 
 def test_resumed_master_cannot_write_in_its_expired_term() -> None:
-    them = Mastered("majority")
+    cluster = Mastered("majority")
     answers: list[Response | None] = []
-    them.world.pause("n1")
-    them.world.ask("n1", PutRequest(b"k", b"stale"), answers.append)
-    assert them.until(lambda: bool(them.masters()), 6)
-    assert them.put(them.masters()[0], "k", "new") == "ok"
-    them.world.resume("n1")
-    assert them.until(lambda: bool(answers))
+    cluster.world.pause("n1")
+    cluster.world.ask("n1", PutRequest(b"k", b"stale"), answers.append)
+    assert cluster.until(lambda: bool(cluster.masters()), 6)
+    assert cluster.put(cluster.masters()[0], "k", "new") == "ok"
+    cluster.world.resume("n1")
+    assert cluster.until(lambda: bool(answers))
     assert not (isinstance(answers[0], WriteResponse) and answers[0].outcome == "ok")
-    them.wait(2)
-    assert them.get("n1", "k") == "new"
-    assert len(them.masters()) == 1
+    cluster.wait(2)
+    assert cluster.get("n1", "k") == "new"
+    assert len(cluster.masters()) == 1
 
 
 @pytest.mark.slow
 def test_followers_reject_and_report_a_write_from_an_old_term() -> None:
     for seed in range(1, 12):
-        them = Mastered("majority", seed)
-        assert them.put("n1", "k", "old") == "ok"
-        them.world.pause("n1")
-        them.world.ask("n1", PutRequest(b"k", b"stale"), lambda _answer: None)
-        assert them.until(lambda them=them: bool(them.masters()), 6)
-        them.wait(0.5)
-        them.world.resume("n1")
-        them.wait(1)
-        if them.told(TermRefused):
-            refused = them.told(TermRefused)[0].payload
+        cluster = Mastered("majority", seed)
+        assert cluster.put("n1", "k", "old") == "ok"
+        cluster.world.pause("n1")
+        cluster.world.ask("n1", PutRequest(b"k", b"stale"), lambda _answer: None)
+        assert cluster.until(lambda cluster=cluster: bool(cluster.masters()), 6)
+        cluster.wait(0.5)
+        cluster.world.resume("n1")
+        cluster.wait(1)
+        if cluster.told(TermRefused):
+            refused = cluster.told(TermRefused)[0].payload
             assert isinstance(refused, TermRefused)
             assert (refused.master, refused.term) == ("n1", 1)
             assert refused.promised > 1
-            assert them.get("n3", "k") == "old"
+            assert cluster.get("n3", "k") == "old"
             return
     pytest.fail("no seed let the old master write before it heard of its successor")
 
 
 def test_five_voters_tolerate_two_failures_but_not_three() -> None:
-    them = Mastered("majority")
-    assert them.put("n1", "k", "v") == "ok"
-    them.world.kill("n1")
-    them.world.kill("n2")
-    assert them.until(lambda: len(them.masters()) == 1, 6)
-    assert them.get("n4", "k") == "v"
-    assert them.put("n4", "k", "w") == "ok"
-    them.world.kill("n3")
-    them.wait(3)
-    assert them.masters() == []
-    assert them.put("n4", "k", "x") == "no master"
+    cluster = Mastered("majority")
+    assert cluster.put("n1", "k", "v") == "ok"
+    cluster.world.kill("n1")
+    cluster.world.kill("n2")
+    assert cluster.until(lambda: len(cluster.masters()) == 1, 6)
+    assert cluster.get("n4", "k") == "v"
+    assert cluster.put("n4", "k", "w") == "ok"
+    cluster.world.kill("n3")
+    cluster.wait(3)
+    assert cluster.masters() == []
+    assert cluster.put("n4", "k", "x") == "no master"
     for name in ("n1", "n2", "n3"):
-        them.start(name)
-    assert them.until(lambda: len(them.masters()) == 1)
-    assert them.get("n1", "k") == "w"
+        cluster.start(name)
+    assert cluster.until(lambda: len(cluster.masters()) == 1)
+    assert cluster.get("n1", "k") == "w"
 
 
 def test_next_master_resolves_a_partially_replicated_write_consistently() -> None:
-    them = Mastered("majority")
-    network = them.world.network
+    cluster = Mastered("majority")
+    network = cluster.world.network
     for name in ("n3", "n4", "n5"):
         network.cut(NodeId("n1"), NodeId(name))
     answers: list[Response | None] = []
-    them.world.ask("n1", PutRequest(b"k", b"half"), answers.append)
-    them.wait(0.05)
-    assert b"k" in them.copies("n2")
-    them.world.kill("n1", silent=True)
+    cluster.world.ask("n1", PutRequest(b"k", b"half"), answers.append)
+    cluster.wait(0.05)
+    assert b"k" in cluster.copies("n2")
+    cluster.world.kill("n1", silent=True)
     network.heal()
-    assert them.until(lambda: len(them.masters()) == 1, 8)
-    first = them.get("n3", "k")
+    assert cluster.until(lambda: len(cluster.masters()) == 1, 8)
+    first = cluster.get("n3", "k")
     assert first in ("", "half")
-    them.start("n1")
-    them.wait(3)
-    them.world.kill(them.masters()[0])
-    assert them.until(lambda: len(them.masters()) == 1, 8)
-    running = [name for name in FOUNDERS if them.world.host(name).running]
-    assert {them.get(name, "k") for name in running} == {first}
+    cluster.start("n1")
+    cluster.wait(3)
+    cluster.world.kill(cluster.masters()[0])
+    assert cluster.until(lambda: len(cluster.masters()) == 1, 8)
+    running = [name for name in FOUNDERS if cluster.world.host(name).running]
+    assert {cluster.get(name, "k") for name in running} == {first}
 
 
 def test_member_that_joined_later_replicates_all_data_but_has_no_vote() -> None:
-    them = Mastered("majority")
-    assert them.put("n2", "k", "v") == "ok"
-    them.start("n6")
-    assert them.until(lambda: them.copies("n6") == them.copies("n1"), 5)
-    assert them.put("n6", "k", "w") == "ok"
+    cluster = Mastered("majority")
+    assert cluster.put("n2", "k", "v") == "ok"
+    cluster.start("n6")
+    assert cluster.until(lambda: cluster.copies("n6") == cluster.copies("n1"), 5)
+    assert cluster.put("n6", "k", "w") == "ok"
     for name in ("n1", "n2", "n3"):
-        them.world.kill(name)
-    them.wait(4)
-    assert them.masters() == []
-    assert them.put("n6", "k", "x") == "no master"
+        cluster.world.kill(name)
+    cluster.wait(4)
+    assert cluster.masters() == []
+    assert cluster.put("n6", "k", "x") == "no master"
 
 
 def test_wiped_voter_has_no_vote_until_it_has_caught_up() -> None:
-    them = Mastered("majority")
-    assert them.put("n2", "k", "v") == "ok"
+    cluster = Mastered("majority")
+    assert cluster.put("n2", "k", "v") == "ok"
     for name in ("n3", "n4", "n5"):
-        them.world.kill(name)
-    them.wait(3)
-    assert them.masters() == []
+        cluster.world.kill(name)
+    cluster.wait(3)
+    assert cluster.masters() == []
     for name in ("n3", "n4"):
-        them.world.wipe_disk(name)
-        them.start(name)
-    them.wait(6)
+        cluster.world.wipe_disk(name)
+        cluster.start(name)
+    cluster.wait(6)
     # n5 is down and two disks are wiped, so only n1 and n2 have intact disks, which is no majority.
-    assert them.masters() == []
-    them.start("n5")
-    assert them.until(lambda: len(them.masters()) == 1, 8)
-    assert them.get("n4", "k") == "v"
-    assert them.until(lambda: them.copies("n3") == them.copies("n1"), 5)
-    them.world.kill("n5")
-    them.world.kill("n1")
-    assert them.until(lambda: len(them.masters()) == 1 and them.get("n3", "k") == "v", 10)
+    assert cluster.masters() == []
+    cluster.start("n5")
+    assert cluster.until(lambda: len(cluster.masters()) == 1, 8)
+    assert cluster.get("n4", "k") == "v"
+    assert cluster.until(lambda: cluster.copies("n3") == cluster.copies("n1"), 5)
+    cluster.world.kill("n5")
+    cluster.world.kill("n1")
+    assert cluster.until(lambda: len(cluster.masters()) == 1 and cluster.get("n3", "k") == "v", 10)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["n1", "n3"])
 def test_corrupt_record_is_never_read_as_absent_and_is_repaired(name: str) -> None:
-    them = Mastered("majority")
+    cluster = Mastered("majority")
     for number in range(6):
-        assert them.put("n2", f"k{number}", "v") == "ok"
-    disk = them.world.host(name).disk
+        assert cluster.put("n2", f"k{number}", "v") == "ok"
+    disk = cluster.world.host(name).disk
     for partition, key in disk.record_keys():
         disk.corrupt_record(partition, key)
-    answers = [them.get("n4", f"k{number}") for number in range(6)]
+    answers = [cluster.get("n4", f"k{number}") for number in range(6)]
     assert set(answers) <= {"v", "!no master", "!not the master", "!no answer"}
-    assert them.until(lambda: [them.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)
+    assert cluster.until(lambda: [cluster.get("n4", f"k{i}") for i in range(6)] == ["v"] * 6, 20)
     counted = UpdateRequest(b"k0", CounterAdd(1))
-    assert isinstance(them.ask("n4", counted), Refusal), "a plain value is there, and is not lost"
+    assert isinstance(cluster.ask("n4", counted), Refusal), (
+        "a plain value is there, and is not lost"
+    )
     # Check only the master, because a follower detects corruption only when it reads the record.
     if name == "n1":
-        assert them.until(lambda: len({str(them.copies(n)) for n in FOUNDERS}) == 1, 20)
+        assert cluster.until(lambda: len({str(cluster.copies(n)) for n in FOUNDERS}) == 1, 20)
 
 
 def test_returning_node_does_not_depose_the_master() -> None:
-    them = Mastered("majority")
-    them.cut("n5")
-    them.wait(6)
-    them.heal()
-    them.wait(4)
-    assert them.masters() == ["n1"]
-    assert them.rule("n5").term == them.rule("n1").term == 1
+    cluster = Mastered("majority")
+    cluster.cut("n5")
+    cluster.wait(6)
+    cluster.heal()
+    cluster.wait(4)
+    assert cluster.masters() == ["n1"]
+    assert cluster.rule("n5").term == cluster.rule("n1").term == 1
 
 
 def test_master_resigns_when_its_disk_is_full() -> None:
-    them = Mastered("majority")
-    them.world.host("n1").disk.full = True
-    answer = them.put("n1", "k", "v")
+    cluster = Mastered("majority")
+    cluster.world.host("n1").disk.full = True
+    answer = cluster.put("n1", "k", "v")
     assert answer != "ok"
-    assert them.until(lambda: them.masters() not in ([], ["n1"]), 8)
-    them.world.host("n1").disk.full = False
-    assert them.put("n2", "k", "w") == "ok"
+    assert cluster.until(lambda: cluster.masters() not in ([], ["n1"]), 8)
+    cluster.world.host("n1").disk.full = False
+    assert cluster.put("n2", "k", "w") == "ok"
 
 
 @pytest.mark.parametrize("kind", ["failover", "majority"])
 def test_all_nodes_agree_on_one_master_and_report_it(kind: ArchitectureName) -> None:
-    them = Mastered(kind)
-    rules = {(them.rule(n).master, them.rule(n).term) for n in FOUNDERS}
+    cluster = Mastered(kind)
+    rules = {(cluster.rule(n).master, cluster.rule(n).term) for n in FOUNDERS}
     assert rules == {("n1", 1)}
-    chosen = {f.node for f in them.told(MasterChosen)}
+    chosen = {f.node for f in cluster.told(MasterChosen)}
     assert chosen == set(FOUNDERS)
-    began = them.told(TermBegan)
+    began = cluster.told(TermBegan)
     assert [(f.node, f.payload.term) for f in began] == [("n1", 1)]  # type: ignore[union-attr]
 
 
 def test_terms_survive_a_restart_of_the_whole_cluster() -> None:
-    them = Mastered("majority")
-    assert them.put("n1", "k", "v") == "ok"
-    term = them.rule("n1").term
+    cluster = Mastered("majority")
+    assert cluster.put("n1", "k", "v") == "ok"
+    term = cluster.rule("n1").term
     for name in FOUNDERS:
-        them.world.kill(name)
+        cluster.world.kill(name)
     for name in FOUNDERS:
-        them.start(name)
-    assert them.until(lambda: len(them.masters()) == 1)
-    assert them.rule(them.masters()[0]).term > term
-    assert them.get("n3", "k") == "v"
+        cluster.start(name)
+    assert cluster.until(lambda: len(cluster.masters()) == 1)
+    assert cluster.rule(cluster.masters()[0]).term > term
+    assert cluster.get("n3", "k") == "v"

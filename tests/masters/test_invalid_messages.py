@@ -108,20 +108,19 @@ def test_random_master_messages_never_crash_a_node(kind: ArchitectureName, seed:
     print(f"seed {seed}")
     rng = Random(seed)
     junk = Junk(rng)
-    them = Mastered(kind, seed)
+    cluster = Mastered(kind, seed)
     for number in range(600):
         name, sender = rng.choice(FOUNDERS), rng.choice(SENDERS)
-        if them.world.host(name).node is None:
-            them.start(
-                name
-            )  # The node halted because a message announced a later boot of its name.
-        epoch = them.world.host(sender).disk.epoch if sender in FOUNDERS else 5
+        if cluster.world.host(name).node is None:
+            # The node stopped, because a random message said that a newer process has its name.
+            cluster.start(name)
+        epoch = cluster.world.host(sender).disk.epoch if sender in FOUNDERS else 5
         packet = Packet("masterless", NodeId(sender), epoch, number, 0, False, junk.body())
-        give(them.world, name, packet)
+        give(cluster.world, name, packet)
         if number % 20 == 0:
-            them.wait(0.05)
+            cluster.wait(0.05)
     for name in FOUNDERS:
-        if them.world.host(name).node is None:
-            them.start(name)
-    them.wait(2)
-    assert all(them.world.host(name).node is not None for name in FOUNDERS)
+        if cluster.world.host(name).node is None:
+            cluster.start(name)
+    cluster.wait(2)
+    assert all(cluster.world.host(name).node is not None for name in FOUNDERS)

@@ -19,7 +19,9 @@ from tests.masters.register_storm import Storm
 NORMAL = range(1, 9)
 SLOW = range(9, 69)
 DAMAGED = (90, 112, 174, 258)
-"""Seeds in which a read or recovery meets a corrupt record, or a wiped disk is asked to vote."""
+"""Random seeds for simulations in which a node reads a corrupt record, or in which a node with a
+wiped disk receives a vote request.
+"""
 
 
 def judged(storm: Storm) -> HistoryVerdict:
@@ -84,7 +86,7 @@ def test_checker_reports_siblings_as_two_values_at_once() -> None:
 
 
 def seen_within(limit: int, first: int = 1) -> int:
-    """Return the first of `limit` seeds from `first` on that fails the check, or 0."""
+    """Simulate `limit` consecutive seeds, and return the first that reveals a bug, or 0 if none does."""
     for seed in range(first, first + limit):
         storm = Storm(seed, "majority")
         try:

@@ -73,7 +73,9 @@ def test_election_reads_a_slow_holder_that_has_restarted(seed: int) -> None:
 
 
 def test_restored_voter_cannot_keep_a_master_in_office() -> None:
-    """The voter may have forgotten a promise to a later master, so its acknowledgements don't count."""
+    """A node that was restored from a backup may have forgotten that it voted for a newer master.
+    Its acknowledgements therefore must not count toward the old master's majority.
+    """
     cluster = restore_n2_after_write()
     cluster.start(N2, restored=True)
     cluster.wait(0.2)
@@ -107,7 +109,7 @@ def test_ordinary_restart_votes_while_the_third_voter_is_unresponsive() -> None:
 
 
 def test_copy_with_a_vote_but_no_keys_or_member_list_is_detected() -> None:
-    """A real node can store its vote before it first stores the member list."""
+    """A backup can contain only an election vote, because a node may vote before it saves its peers."""
     cluster = ThreeVoters(*THREE)
     backup = cluster.world.host(N2).disk.backup()
     del backup.durable.metas[SAVED_STATE]

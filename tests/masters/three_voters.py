@@ -15,7 +15,7 @@ FIVE = (*THREE, "n4", "n5")
 
 
 class ThreeVoters(Mastered):
-    """Start the cluster. Each node uses all founding nodes as its seeds."""
+    """A simulated cluster of three voting nodes, which use each other as seed nodes."""
 
     def __init__(self, *running: str, seed: int = 1) -> None:
         architecture = ArchitectureConfig("majority", THREE)

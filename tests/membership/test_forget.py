@@ -1,4 +1,4 @@
-"""Tests of forgetting permanently lost members, and of what happens if they return."""
+"""Tests of the `forget` command, which permanently removes a member, even if that member returns."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def forget(world: World, at: str, *names: str) -> object:
 
 
 def halt_kind(world: World, name: str) -> str:
-    """Return the kind of halt with which a node stopped itself."""
+    """Return the reason code that a node reported when it shut itself down."""
     halted = world.hosts[NodeId(name)].halted
     return halted.kind if halted is not None else ""
 
@@ -101,7 +101,9 @@ def test_tombstones_do_not_wait_for_a_forgotten_member() -> None:
 def test_forgotten_node_halts_on_return_and_resurrects_no_data(
     restarted: bool,
 ) -> None:
-    """With `restarted`, the other nodes restart and load the forgotten member from disk."""
+    """If `restarted` is true, the other nodes restart first, so they must remember the member's
+    permanent removal from their disks.
+    """
     world = formed(4)
     written = put(world, "n1", b"key")
     world.run(0.2)
@@ -153,7 +155,9 @@ def test_live_or_unknown_member_cannot_be_forgotten() -> None:
 
 
 def test_minority_that_forgets_the_majority_affects_only_itself() -> None:
-    """During a network partition, an operator on the minority side forgets the other nodes."""
+    """During a network partition, an operator on the minority side declares the nodes on the
+    majority side permanently lost.
+    """
     world = formed(5)
     world.partition(("n1",), ("n2", "n3", "n4", "n5"))
     others = ("n2", "n3", "n4", "n5")
@@ -205,7 +209,9 @@ def test_full_member_table_replaces_members_that_have_left(
 
 
 def test_node_that_crashes_right_after_its_first_start_can_restart() -> None:
-    """The node crashes after its peers learn its disk's creation time, but before it stores it."""
+    """The node announces the creation time of its data directory to its peers, and crashes before
+    it has saved that time to disk.
+    """
     world = formed(3)
     world.start("n4", ("n1",))
     world.until(lambda: "n4" in world.node("n1").members.claims, 1, "n1 to meet n4")

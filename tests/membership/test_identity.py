@@ -1,4 +1,6 @@
-"""Tests of cluster identity: separation despite address reuse, and upgrades of old disks."""
+"""Tests that cluster IDs keep two clusters separate when one reuses an address of the other, and
+that data directories from older releases get an ID during an upgrade.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,7 @@ A, B = ("a1", "a2", "a3"), ("b1", "b2", "b3")
 
 
 class ReleaseWithoutIdentities(ClusterIdentity):
-    """The behaviour of releases up to 04459d9, which neither send nor check an identity."""
+    """Simulates old releases (up to commit 04459d9), which neither send nor check a cluster ID."""
 
     def boot(self, event: Booted, records: Records) -> None:
         pass
@@ -70,23 +72,23 @@ def stop(world: World, names: tuple[str, ...], *, forget: bool = True) -> None:
 @pytest.mark.parametrize("seed", range(6))
 def test_cluster_that_reuses_a_dead_members_address_stays_separate(seed: int) -> None:
     world = World(seed, DEMO)
-    told: list[str] = []
+    reported: list[str] = []
 
     def watch(fact: Fact) -> None:
         if isinstance(fact.payload, MessageDropped) and fact.payload.reason == "foreign":
-            told.append(fact.payload.detail)
+            reported.append(fact.payload.detail)
 
     world.watchers.append(watch)
     found(world, A)
     world.kill("a3", silent=True)
-    heir = B[seed % 3]
-    world.reuse_address(heir, "a3")
+    successor = B[seed % 3]
+    world.reuse_address(successor, "a3")
     found(world, B)
     world.run(world.now + 30 * SECOND)
     assert whole(world, B)
     assert view(world, "a1") == view(world, "a2") == {"a1", "a2"}
     a, b = (identities(world, names).pop()[-8:] for names in (A, B))
-    assert any(a in each and b in each for each in told), "a refusal names both clusters"
+    assert any(a in each and b in each for each in reported), "a refusal names both clusters"
 
 
 @pytest.mark.parametrize("seed", range(4))
@@ -210,9 +212,10 @@ def test_process_superseded_by_a_later_epoch_is_notified_and_halts() -> None:
     one, twin = Lone("n2"), Lone("n1")
     later = claim("n2", epoch=EPOCH + 5)
     one.hear(packet("n2", Gossip(), later))
-    # The earlier process of n2 sends a ping. It receives the newer membership record instead of an ack.
-    (said,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
-    assert (said.address, said.packet.claims) == (Address("10.0.0.2:7000"), (later,))
+    # An outdated process of n2 sends a ping. Instead of an ack, n1 responds with the membership
+    # record of the process that has replaced it.
+    (sent,) = [e for e in one.hear(packet("n2", Ping(1, NodeId("n1")))) if isinstance(e, Send)]
+    assert (sent.address, sent.packet.claims) == (Address("10.0.0.2:7000"), (later,))
     ours = claim("n1", epoch=EPOCH + 5)
     (end,) = [e for e in twin.hear(packet("n1", Gossip(), ours)) if isinstance(e, Halt)]
     assert end.failed

@@ -29,7 +29,7 @@ def health(effects: list[Effect]) -> list[HealthChanged]:
 
 
 def failed_probe(one: Lone, *nacks: str) -> list[Effect]:
-    """Run a probe that gets no ack, with nacks from the given proxies."""
+    """Simulate a ping that times out. The nodes in `nacks` report that their pings failed too."""
     target = next(to for to, kind in sends(one.fire("probe")) if kind == "Ping")
     one.fire("ping", "1")
     for helper in nacks:
@@ -52,8 +52,8 @@ def test_proxy_sends_a_nack_after_80_percent_of_the_probe_timeout() -> None:
     request = PingReq(77, NodeId("n3"), Address("10.0.0.3:7000"), nack=True)
     effects = one.hear(packet("n2", request))
     assert due(effects, "nack", "1") == one.now + SWIM.nack_after_us
-    said = [s for s in one.fire("nack", "1") if isinstance(s, Send)]
-    assert [(s.to, s.packet.body) for s in said] == [("n2", Nack(77, NodeId("n3")))]
+    sent = [s for s in one.fire("nack", "1") if isinstance(s, Send)]
+    assert [(s.to, s.packet.body) for s in sent] == [("n2", Nack(77, NodeId("n3")))]
 
 
 def test_ack_after_a_nack_is_still_relayed() -> None:
@@ -128,9 +128,9 @@ def test_event_loop_lag_raises_the_score_up_to_its_maximum() -> None:
     well = one.node.handle(ProcessMeasured(SWIM.health_lag_us, 0), one.now)
     late = [one.node.handle(ProcessMeasured(SWIM.health_lag_us + 1, 0), one.now) for _ in range(9)]
     assert health(well) == []
-    told = [change for effects in late for change in health(effects)]
-    assert [c.new for c in told] == [1, 2, 3]
-    assert {c.why for c in told} == {"late"}
+    reported = [change for effects in late for change in health(effects)]
+    assert [c.new for c in reported] == [1, 2, 3]
+    assert {c.why for c in reported} == {"late"}
     pulse = next(f for f in facts(one.fire("pulse")) if isinstance(f, PulseReported))
     assert pulse.health == SWIM.health_max == 3
 

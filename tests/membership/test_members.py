@@ -65,10 +65,10 @@ def test_a_member_that_moved_is_found_at_its_new_address_only() -> None:
 def test_reused_address_stays_with_its_new_owner() -> None:
     roster = MemberTable(claim("n1"))
     roster.put(claim("n2"))
-    heir = replace(claim("n3"), gossip=claim("n2").gossip)
-    roster.put(heir)
+    successor = replace(claim("n3"), gossip=claim("n2").gossip)
+    roster.put(successor)
     roster.put(replace(claim("n2"), gossip=Address("10.9.9.9:7000")))
-    assert roster.name_at(heir.gossip) == "n3"
+    assert roster.name_at(successor.gossip) == "n3"
 
 
 @given(st.lists(claims, min_size=1, max_size=30), st.integers(0, PACKET_BYTES_MAX))

@@ -121,7 +121,9 @@ def test_replacing_one_disk_while_another_member_is_down_loses_nothing() -> None
 
 @pytest.mark.slow
 def test_draining_and_undraining_clears_the_data_loss_warning() -> None:
-    """An operator drains and undrains a node to confirm that its old disk is permanently lost."""
+    """An operator accepts the loss of a node's old disk by moving the node's partitions to other
+    nodes and back again.
+    """
     world = written()
     power_cut(world, *LOST)
     for name in LOST:
@@ -144,7 +146,8 @@ def test_disk_restored_from_a_backup_is_rejected_and_resurrects_no_data() -> Non
     assert isinstance(read, ReadResponse)
     world.call("n1", DeleteRequest(KEYS[0], read.versions.context))
     world.run(5)
-    # A backup of a running node can be recognized as outdated only by its commit count.
+    # Back up the disk of the running node. Later, only its lower number of committed writes shows
+    # that the backup is outdated.
     running = deepcopy(here.disk)
     for key in KEYS[1:]:
         world.call("n1", PutRequest(key, b"later"))

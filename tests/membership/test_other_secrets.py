@@ -16,7 +16,7 @@ def test_snapshot_lists_peers_with_another_secret_but_not_corrupt_packets() -> N
     ):
         lone.node.handle(Rejected("secret", peer, detail), lone.now)
     effects = lone.node.handle(Requested(RequestId(1), SnapshotQuery()), lone.now)
-    (told,) = [effect.response for effect in effects if isinstance(effect, Reply)]
-    assert isinstance(told, Fact)
-    assert isinstance(told.payload, SnapshotTaken)
-    assert told.payload.other_secrets == {"10.0.0.2:7000": lone.now}
+    (reported,) = [effect.response for effect in effects if isinstance(effect, Reply)]
+    assert isinstance(reported, Fact)
+    assert isinstance(reported.payload, SnapshotTaken)
+    assert reported.payload.other_secrets == {"10.0.0.2:7000": lone.now}

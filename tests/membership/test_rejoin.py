@@ -159,14 +159,17 @@ def test_heal_bound_follows_from_the_maximum_backoff() -> None:
 
 def test_second_return_from_dead_is_reported_as_a_flap() -> None:
     one = Lone("n2", "n3")
-    told: list[MemberFlapped] = []
+    reported: list[MemberFlapped] = []
     for incarnation in range(3):
         one.hear(packet("n3", Gossip(), claim("n2", DEAD, incarnation, NodeId("n3"))))
         one.now += SECOND
         effects = one.hear(packet("n3", Gossip(), claim("n2", ALIVE, incarnation + 1)))
-        told += [f for f in facts(effects) if isinstance(f, MemberFlapped)]
+        reported += [f for f in facts(effects) if isinstance(f, MemberFlapped)]
     window = SWIM.flap_window_us
-    assert told == [MemberFlapped(NodeId("n2"), 2, window), MemberFlapped(NodeId("n2"), 3, window)]
+    assert reported == [
+        MemberFlapped(NodeId("n2"), 2, window),
+        MemberFlapped(NodeId("n2"), 3, window),
+    ]
 
 
 def test_widely_spaced_returns_are_not_a_flap() -> None:
@@ -196,8 +199,8 @@ def test_return_after_a_graceful_leave_is_not_a_flap() -> None:
 def test_seed_counts_as_reached_even_if_the_member_advertises_another_address() -> None:
     one = Lone("n2")
     service = Address("10.9.9.9:7000")
-    told = one.node.handle(NamesChanged((service,), *own_addresses(one)), one.now)
-    (asked,) = [e.packet.body for e in told if isinstance(e, Send) and e.address == service]
+    effects = one.node.handle(NamesChanged((service,), *own_addresses(one)), one.now)
+    (asked,) = [e.packet.body for e in effects if isinstance(e, Send) and e.address == service]
     assert isinstance(asked, PushPull)
     assert asked.at == service
     one.hear(packet("n2", PushPull((claim("n2"),), answer=True, at=asked.at)))
@@ -217,8 +220,8 @@ def test_former_addresses_of_a_hostname_are_not_retried() -> None:
 def test_changed_address_is_gossiped_and_accepted() -> None:
     one, moved = Lone("n2"), Address("10.9.9.9:7000")
     one.node.handle(NamesChanged((), moved, one.belief("n1").http_address), one.now)
-    told = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]
-    assert [c.gossip for c in told if c.name == "n1"] == [moved]
+    reported = [c for e in one.fire("gossip") if isinstance(e, Send) for c in e.packet.claims]
+    assert [c.gossip for c in reported if c.name == "n1"] == [moved]
     one.hear(packet("n2", Gossip(), replace(claim("n2", incarnation=1), gossip=moved)))
     assert one.belief("n2").gossip == moved
 

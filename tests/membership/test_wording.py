@@ -1,4 +1,4 @@
-"""The wording of the messages with which membership stops a node or rejects a command."""
+"""Tests of the error messages for a node that must shut down and for a rejected membership command."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from cluster.rooms.quiz import BEHAVIOURS
 
 @pytest.fixture
 def restore_behaviours() -> Iterator[None]:
-    """Restore the process-wide room kinds, modules and import paths after a test."""
+    """Undo a test's changes to the global registry of room classes, `sys.modules` and `sys.path`."""
     known, modules, path = dict(BEHAVIOURS), set(sys.modules), list(sys.path)
     yield
     BEHAVIOURS.clear()

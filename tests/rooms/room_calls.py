@@ -16,7 +16,7 @@ QUESTION = {"number": 1, "question": "?", "choices": ["a", "b"], "right": 0, "po
 
 
 class Show:
-    """Quiz rooms in a simulated cluster."""
+    """A test client for quiz rooms (named, stateful processes) in a simulated cluster."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -34,7 +34,7 @@ class Show:
         return response
 
     def open(self, at: str, room: str, keep: Keep = "checkpoint") -> RoomResponse:
-        """Open a room, and ask its first question."""
+        """Create a quiz room, and post the first question of the quiz."""
         response = self.world.call(at, RoomRequest(room, "open", b"{}", "quiz", keep), 8)
         assert isinstance(response, RoomResponse), response
         self.say(at, room, {"ask": QUESTION})
@@ -42,8 +42,8 @@ class Show:
 
     def answer(self, at: str, room: str, player: str) -> int:
         """Submit a correct answer, and return the player's score."""
-        said = self.say(at, room, {"answer": {"player": player, "question": 1, "choice": 0}})
-        return said["score"]
+        reply = self.say(at, room, {"answer": {"player": player, "question": 1, "choice": 0}})
+        return reply["score"]
 
     def answering(self, at: str, room: str, player: str) -> RequestId:
         """Submit a correct answer without waiting for the response."""
@@ -55,7 +55,7 @@ class Show:
         return self.say(at, room, {"scores": {}})["scores"]
 
     def processes(self, room: str) -> list[tuple[NodeId, RoomProcess]]:
-        """Return every process of a room on the live nodes."""
+        """Return every running instance of a room, with the node that runs it."""
         return [
             (node.name, node.rooms.running_processes[room])
             for node in self.world.live()

@@ -1,4 +1,4 @@
-"""Files that `--rooms` must reject."""
+"""Invalid application source files, which a node must reject when it loads them with `--rooms`."""
 
 from __future__ import annotations
 

@@ -329,7 +329,7 @@ def test_a_node_reports_the_rooms_whose_kind_it_lacks() -> None:
 
 
 class SimulatedWorker:
-    """Runs the jobs of one node after a delay in virtual time."""
+    """A fake worker process that runs a node's user-defined callbacks after a simulated delay."""
 
     def __init__(
         self,

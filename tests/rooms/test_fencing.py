@@ -1,5 +1,5 @@
-"""A write with an outdated fencing token is rejected with the higher token, even between nodes of
-this release and of release 0.1.
+"""Tests that a replica rejects a write with an outdated fencing token and reports the current
+token, even if some nodes run release 0.1.
 """
 
 from __future__ import annotations

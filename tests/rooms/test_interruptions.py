@@ -73,13 +73,13 @@ def test_resent_handoff_does_not_revive_a_closed_room(show: Show) -> None:
     show.world.until(
         lambda: "room-7" in show.world.node(to).rooms.running_processes, 5, "it has arrived"
     )
-    asker = next(n for n in show.world.hosts if n not in (home, to))
+    requester = next(n for n in show.world.hosts if n not in (home, to))
     closed = show.world.call(to, RoomRequest("room-7", "close"), 5)
     assert isinstance(closed, RoomResponse)
     show.world.run(0.6)
     show.world.heal()
     show.world.run(5)
-    assert show.refused(asker, "room-7", {"scores": {}}).status == 404
+    assert show.refused(requester, "room-7", {"scores": {}}).status == 404
 
 
 def test_room_reopened_after_an_indeterminate_close_survives_its_node() -> None:

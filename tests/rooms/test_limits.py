@@ -19,8 +19,8 @@ from tests.world import World
 
 @pytest.mark.slow
 def test_isolated_node_survives_thousands_of_pending_claims() -> None:
-    # Allow only one registration of a room name at a time, so that each rejection starts the next
-    # one.
+    # Let the node start only one room at a time. Each failed start then triggers the next start,
+    # which must not overflow the stack.
     world = World(5, config=replace(DEMO, rooms=replace(DEMO.rooms, claims_parallel=1)))
     world.until(world.agreed, 5, "a ring")
     node = world.node("n1")

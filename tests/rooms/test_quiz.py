@@ -43,7 +43,7 @@ def reply(step: CallbackResult[Quiz]) -> Any:
 
 
 def published(step: CallbackResult[Quiz]) -> list[Any]:
-    return [json.loads(told) for told in step.publish]
+    return [json.loads(reported) for reported in step.publish]
 
 
 def opened(argument: bytes = b"") -> Quiz:
@@ -298,7 +298,7 @@ def test_full_room_fits_the_state_size_limit_after_ten_moves() -> None:
     for number in range(1, 11):
         home = moment(f"{number}.node-{number}.{NOW:x}")
         state = call(state, "ask", {**QUESTION, "number": number}, home).state
-        # 200 players score in each process, because 20,000 separate answers would take seconds.
+        # Only 200 players answer each question, because 20,000 answers would make the test slow.
         for player in players[(number - 1) * 200 : number * 200]:
             state = call(state, "answer", answer(player, 1, number), home).state
     assert len(state.players) == PLAYERS_MAX

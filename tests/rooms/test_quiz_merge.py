@@ -38,7 +38,7 @@ histories = st.lists(events, max_size=40)
 
 
 class Played(Struct):
-    """The states of three quiz processes, and the points, answers and cheers that a merge must keep."""
+    """The states of three replicas of a quiz, and the totals that their merged state must have."""
 
     states: list[Quiz]
     points: dict[str, int]

@@ -26,7 +26,7 @@ def shown(world: World) -> Show:
 
 
 def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
-    # From `sim --faults partitions --seed 12 --rooms 20`: the request that opened the room has
+    # Found by `sim --faults partitions --seed 12 --rooms 20`: the request that opened the room has
     # timed out, and is no longer in the room's mailbox.
     show = shown(World(5))
     home = show.home("room-7")
@@ -41,8 +41,8 @@ def test_room_starts_even_if_its_open_request_has_timed_out() -> None:
 
 
 def test_room_keeps_serving_after_a_failed_close() -> None:
-    # From `sim --faults partitions --seed 8 --rooms 12`: a checkpoint has no quorum during the
-    # close.
+    # Found by `sim --faults partitions --seed 8 --rooms 12`: a client closes the room while
+    # too few replicas are reachable to save the room's state.
     show = shown(World(5))
     show.open("n1", "room-7")
     home = show.runner("room-7")
@@ -58,8 +58,8 @@ def test_room_keeps_serving_after_a_failed_close() -> None:
 
 
 def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
-    # From `sim --faults partitions --seed 9 --rooms 12`: a move must not wait for a failed
-    # checkpoint.
+    # Found by `sim --faults partitions --seed 9 --rooms 12`: a room must be able to move to
+    # another node even if the last attempt to save its state failed.
     show = shown(World(5, config=WRITE_ALL))
     show.open("n1", "room-7")
     giver = show.runner("room-7")
@@ -79,7 +79,7 @@ def test_room_moves_even_if_its_last_checkpoint_had_no_quorum() -> None:
 
 @pytest.mark.slow
 def test_state_handed_over_during_a_name_claim_is_kept() -> None:
-    # From `sim --faults kills --seed 8 --rooms 12`: the previous host has already received an
+    # Found by `sim --faults kills --seed 8 --rooms 12`: the previous host has already received an
     # acknowledgement for the state that it transferred, so that state must not be lost.
     lost: list[str] = []
     for seed in range(1, 13):
@@ -108,14 +108,15 @@ def test_state_handed_over_during_a_name_claim_is_kept() -> None:
 
 @pytest.mark.slow
 def test_checkpoint_does_not_overwrite_unread_state_of_another_process() -> None:
-    # The context that one checkpoint returns covers the record's siblings, so the next checkpoint
-    # could overwrite them.
+    # Saving the room's state returns a version vector that also covers concurrent versions. If the
+    # next save used that vector, it would overwrite versions that the room has never read.
     show = shown(World(5))
     show.open("n1", "room-7")
     asked = [show.answering("n1", "room-7", f"p{i}") for i in range(3)]
     show.world.until(lambda: set(asked) <= set(show.world.replies), 5, "they are answered")
     bring(show, "room-7", Token(1, NodeId("a9"), 1), "eve")
-    # Send enough calls that one checkpoint finishes and another starts while the record is read again.
+    # Keep sending calls, so that the room tries to save its state again while it is still reading
+    # the conflicting version from the store.
     for number in range(3, 60):
         show.answering("n1", "room-7", f"p{number}")
         show.world.run(0.0005)
@@ -135,31 +136,31 @@ def test_state_of_an_older_process_is_merged_when_it_appears() -> None:
 
 
 def test_new_token_exceeds_the_token_that_the_caller_has_seen() -> None:
-    # From `sim --faults partitions --seed 111 --rooms 16`: the stored record of the room's newer
-    # instance is unreachable.
+    # Found by `sim --faults partitions --seed 111 --rooms 16`: a client has seen a fencing
+    # token that is stored only on unreachable replicas.
     show = shown(World(5))
     home = show.home("room-7")
-    asker = next(name for name in show.world.hosts if name != home)
+    requester = next(name for name in show.world.hosts if name != home)
     assert home is not None
     seen = Token(7, NodeId("n9"), 1)
     open_it = RoomRequest("room-7", "open")
-    show.world.node(home).rooms.on_message(RoomAsk(1, open_it, seen), NodeId(asker))
+    show.world.node(home).rooms.on_message(RoomAsk(1, open_it, seen), NodeId(requester))
     show.world.until(lambda: show.settled("room-7"), 5, "it serves")
     assert show.token("room-7") > seen
 
 
 def test_resent_call_is_indeterminate_if_only_one_attempt_was_rejected() -> None:
-    # From `sim --faults hell --seed 19 --rooms 20 --for 20s`: the room's node is paused. When it
+    # Found by `sim --faults hell --seed 19 --rooms 20 --for 20s`: the room's node is paused. When it
     # resumes, it executes the first attempt of a call, and rejects the second because the room's
     # mailbox is full.
     show = shown(World(5))
     show.open("n1", "room-7")
     home = show.runner("room-7")
-    asker = next(name for name in show.world.hosts if name != home)
+    requester = next(name for name in show.world.hosts if name != home)
     show.world.pause(home)
     body = b'{"answer": {"player": "ada", "question": 1, "choice": 0}}'
-    asked = show.world.ask(asker, RoomRequest("room-7", "call", body, again=True))
-    rooms = show.world.node(asker).rooms
+    asked = show.world.ask(requester, RoomRequest("room-7", "call", body, again=True))
+    rooms = show.world.node(requester).rooms
     ((number, call),) = getattr(rooms.router, "_calls").items()  # noqa: B009
     show.world.until(lambda: call.maybe_applied, 5, "its home is given up, and it is asked again")
     full = Refusal(503, "mailbox full", "not done: 4 messages wait in room-7, try again later")

@@ -13,11 +13,11 @@ from tests.world import World
 ROOMS = [f"room-{i}" for i in range(30)]
 
 
-def rolls_while(show: Show, asker: NodeId, seconds: float) -> list[ClusterRooms]:
+def rolls_while(show: Show, requester: NodeId, seconds: float) -> list[ClusterRooms]:
     """List the rooms from one node twenty times per second, and return the responses."""
     asked: list[RequestId] = []
     for _ in range(int(seconds * 20)):
-        asked.append(show.world.ask(asker, RoomsQuery()))
+        asked.append(show.world.ask(requester, RoomsQuery()))
         show.world.run(0.05)
     show.world.run(2)
     rolls = [show.world.replies[number] for number in asked]
@@ -33,9 +33,9 @@ def test_room_is_missing_from_the_list_only_if_a_node_is_reported_silent(seed: i
     for room in ROOMS:
         show.open("n1", room)
     victim = show.runner("room-0")
-    asker = next(node.name for node in world.live() if node.name != victim)
+    requester = next(node.name for node in world.live() if node.name != victim)
     world.kill(victim)
-    rolls = rolls_while(show, asker, 5)
+    rolls = rolls_while(show, requester, 5)
     assert len(rolls) == 100
     missing = [roll for roll in rolls if {row.room for _, row in roll.rooms} < set(ROOMS)]
     assert missing, "the test shows nothing"
@@ -52,9 +52,9 @@ def test_room_list_is_complete_after_a_node_leaves() -> None:
     for room in ROOMS:
         show.open("n1", room)
     leaver = show.runner("room-0")
-    asker = next(node.name for node in world.live() if node.name != leaver)
+    requester = next(node.name for node in world.live() if node.name != leaver)
     world.ask(leaver, LeaveCommand())
-    rolls = rolls_while(show, asker, 5)
+    rolls = rolls_while(show, requester, 5)
     assert {row.room for _, row in rolls[-1].rooms} == set(ROOMS)
     for roll in rolls:
         assert {row.room for _, row in roll.rooms} == set(ROOMS) or roll.silent == (leaver,)
@@ -71,8 +71,8 @@ def test_room_list_reports_unreachable_nodes_only_during_a_partition() -> None:
     world.partition(*sides)
     world.run(20)
     for side, others in (sides, sides[::-1]):
-        for asker in side:
-            roll = rolls_while(show, NodeId(asker), 0.05)[0]
+        for requester in side:
+            roll = rolls_while(show, NodeId(requester), 0.05)[0]
             assert (roll.silent, roll.unasked, roll.removed) == ((), others, ())
     world.heal()
     world.until(world.agreed, 30, "a heal")

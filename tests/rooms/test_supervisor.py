@@ -127,8 +127,8 @@ def test_decisions_match_two_nested_otp_supervisors(
     expected = [Escalate if up else Restart for up in level_1[:before]]
     assert [type(verdict) for verdict in verdicts[:before]] == expected
     if before < len(verdicts):
-        # OTP would stop the node here. This supervisor gives up on the room that crashed most, now
-        # or at a later crash.
+        # Erlang/OTP would stop the whole node here. This supervisor instead stops restarting the room
+        # that crashed most often, either now or at a later crash.
         assert not isinstance(verdicts[before], Escalate)
 
 
@@ -159,34 +159,36 @@ def test_supervisor_gives_up_only_on_the_room_with_the_most_crashes(
 
 
 def test_heir_returns_the_state_of_a_crashed_process_once() -> None:
-    heirs = CrashedRoomStates[str](CONFIG)
-    assert heirs.take_state("room-7") is None
-    assert heirs.store_state("room-7", FIRST, "state")
-    assert heirs.take_state("room-7") == InheritedState(FIRST, "state")
-    assert heirs.take_state("room-7") is None
+    crashed_states = CrashedRoomStates[str](CONFIG)
+    assert crashed_states.take_state("room-7") is None
+    assert crashed_states.store_state("room-7", FIRST, "state")
+    assert crashed_states.take_state("room-7") == InheritedState(FIRST, "state")
+    assert crashed_states.take_state("room-7") is None
 
 
 def test_heir_rejects_state_from_an_earlier_process() -> None:
-    heirs = CrashedRoomStates[str](CONFIG)
-    assert heirs.store_state("room-7", SECOND_LIFE, "later")
-    assert not heirs.store_state("room-7", FIRST, "earlier")
-    assert heirs.store_state("room-7", SECOND_LIFE, "same process, crashed again")
-    assert heirs.take_state("room-7") == InheritedState(SECOND_LIFE, "same process, crashed again")
+    crashed_states = CrashedRoomStates[str](CONFIG)
+    assert crashed_states.store_state("room-7", SECOND_LIFE, "later")
+    assert not crashed_states.store_state("room-7", FIRST, "earlier")
+    assert crashed_states.store_state("room-7", SECOND_LIFE, "same process, crashed again")
+    assert crashed_states.take_state("room-7") == InheritedState(
+        SECOND_LIFE, "same process, crashed again"
+    )
 
 
 def test_heir_forgets_a_room_that_has_moved() -> None:
-    heirs = CrashedRoomStates[str](CONFIG)
-    heirs.store_state("room-7", FIRST, "state")
-    heirs.forget("room-7")
-    heirs.forget("room-8")
-    assert heirs.take_state("room-7") is None
-    assert len(heirs) == 0
+    crashed_states = CrashedRoomStates[str](CONFIG)
+    crashed_states.store_state("room-7", FIRST, "state")
+    crashed_states.forget("room-7")
+    crashed_states.forget("room-8")
+    assert crashed_states.take_state("room-7") is None
+    assert len(crashed_states) == 0
 
 
 def test_heir_capacity_equals_the_room_limit() -> None:
-    heirs = CrashedRoomStates[str](replace(CONFIG, rooms_max=2))
-    assert heirs.store_state("a", FIRST, "a")
-    assert heirs.store_state("b", FIRST, "b")
-    assert not heirs.store_state("c", FIRST, "c")
-    assert heirs.store_state("a", SECOND_LIFE, "a again")
-    assert len(heirs) == 2
+    crashed_states = CrashedRoomStates[str](replace(CONFIG, rooms_max=2))
+    assert crashed_states.store_state("a", FIRST, "a")
+    assert crashed_states.store_state("b", FIRST, "b")
+    assert not crashed_states.store_state("c", FIRST, "c")
+    assert crashed_states.store_state("a", SECOND_LIFE, "a again")
+    assert len(crashed_states) == 2

@@ -44,7 +44,7 @@ json_values = st.recursive(
 
 
 def party(tmp_path: Path) -> Show:
-    """Start five nodes with the manual's example, and open a room of that kind."""
+    """Start five nodes that load the example room class from the docs, and create one such room."""
     code = re.search(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
     assert code is not None
     file = tmp_path / "shopping.py"
@@ -192,7 +192,7 @@ def test_failing_callback_changes_nothing_and_reports_the_source_line() -> None:
     for message, said in ((b'"exit"', "SystemExit: 3 "), (b'"shout"', "65,536")):
         with pytest.raises(CrashError, match=said):
             rooms.handle_call(after.state, message, MOMENT)
-    # Waking the room doesn't change its state, so no checkpoint is needed.
+    # The `awake` callback returns the same state object, so the state needn't be saved again.
     assert rooms.awake(after.state, MOMENT).state is after.state
     assert rooms.awake(after.state, MOMENT).wakes == (RoomTimer("tick", 1_500_000),)
 

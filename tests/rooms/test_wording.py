@@ -1,4 +1,4 @@
-"""The wording of the errors that rooms return, log and raise."""
+"""Tests of the exact text of the errors that rooms return, log and raise."""
 
 from __future__ import annotations
 

@@ -69,7 +69,7 @@ def equal(world: World, keys: int) -> bool:
 
 
 def clean(world: World) -> bool:
-    """Return whether every node has found its trees equal to those of all co-owners."""
+    """Return whether every node has found that its Merkle trees match those of its peers."""
     likenesses = [like for node in world.live() for like in node.antientropy.comparisons()]
     return bool(likenesses) and all(like.clean and not like.moving for like in likenesses)
 
@@ -154,13 +154,13 @@ def test_equal_replicas_cost_one_exchange_per_node_pair_and_period(world: World)
     world.until(lambda: clean(world), 3 * PERIOD, "clean trees")
     before = len(world.sent)
     world.run(2 * PERIOD)
-    said = bodies(world, before)
-    roots = [b for b in said if isinstance(b, TreeRoots)]
-    assert 10 <= len(roots) <= 25  # Five nodes form ten pairs, and the test runs for two periods.
-    answers = [b for b in said if isinstance(b, TreeLeaves)]
+    sent = bodies(world, before)
+    roots = [b for b in sent if isinstance(b, TreeRoots)]
+    assert 10 <= len(roots) <= 25  # Five nodes form ten pairs, which each compare about twice.
+    answers = [b for b in sent if isinstance(b, TreeLeaves)]
     assert len(answers) == len(roots)
     assert not any(answer.differing for answer in answers)
-    assert not any(isinstance(b, LeafKeys) for b in said)
+    assert not any(isinstance(b, LeafKeys) for b in sent)
 
 
 def test_lost_record_is_repaired_within_two_periods(world: World) -> None:
@@ -232,8 +232,8 @@ def test_every_step_of_a_comparison_is_bounded() -> None:
     world.start("n2")
     before = len(world.sent)
     world.until(lambda: equal(world, 400), 60, "equal copies")
-    said = bodies(world, before)
-    for body in said:
+    sent = bodies(world, before)
+    for body in sent:
         if isinstance(body, LeafKeys):
             assert len(body.keys) <= 3
         elif isinstance(body, LeafRecords):
@@ -241,7 +241,7 @@ def test_every_step_of_a_comparison_is_bounded() -> None:
             assert len(body.wanted) <= 3
         elif isinstance(body, TreeLeaves):
             assert sum(bool(leaves) for _, leaves in body.differing) <= 2
-    assert any(isinstance(b, LeafRecords) and b.upto for b in said)
+    assert any(isinstance(b, LeafRecords) and b.upto for b in sent)
 
 
 @pytest.mark.slow

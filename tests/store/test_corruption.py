@@ -47,9 +47,9 @@ def test_corrupt_records_are_reported_and_repaired_without_client_reads() -> Non
         assert disk.corrupt_record(*place)
     period = DEMO.repair.rebuild_period_us + 2 * DEMO.repair.exchange_period_us
     assert world.until(lambda: not disk.corrupt_keys(), period + 5 * SECOND), "never healed"
-    told = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
-    assert sum(t.count for t in told) == 10
-    assert {t.partition for t in told} == {partition for partition, _ in spoiled}
+    reported = [f.payload for f in facts if isinstance(f.payload, RecordCorrupted)]
+    assert sum(t.count for t in reported) == 10
+    assert {t.partition for t in reported} == {partition for partition, _ in spoiled}
     for partition, key in spoiled:
         assert disk.record(partition, key) is not None
     world.run(world.now + SECOND)

@@ -242,10 +242,10 @@ def test_node_with_an_empty_disk_is_not_ready_until_transfers_finish(world: Worl
     world.start("n3", ("n1",))
 
     def ready() -> bool:
-        said = world.call("n3", SnapshotQuery())
-        assert isinstance(said, Fact)
-        assert isinstance(said.payload, SnapshotTaken)
-        return not not_ready_reason(said.payload)
+        response = world.call("n3", SnapshotQuery())
+        assert isinstance(response, Fact)
+        assert isinstance(response.payload, SnapshotTaken)
+        return not not_ready_reason(response.payload)
 
     world.until(ready, 5, "n3 to be ready")
     assert world.node("n3").placement.owned_partitions()

@@ -12,7 +12,8 @@ from tests.world import World
 
 
 def test_write_is_indeterminate_if_only_the_second_forward_is_rejected() -> None:
-    # From `sim --faults hell --seed 312`: the first forward might have been applied.
+    # Found by `sim --faults hell --seed 312`. The first replica that received the write might have
+    # applied it, so a rejection by the second replica doesn't prove that the write failed.
     world = World(5)
     world.until(world.agreed, 10)
     ring = world.node("n1").placement.ring

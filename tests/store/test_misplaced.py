@@ -106,8 +106,8 @@ def test_misplaced_replicas_stay_while_an_owner_is_down() -> None:
 
 
 def test_former_owner_keeps_its_replica_when_it_hands_over_its_last_hint() -> None:
-    # From `sim --faults hell --seed 192`: n1 acknowledges a write as an owner and then drains.
-    # Dropping the replica with the hint would leave the write on one disk.
+    # Found by `sim --faults hell --seed 192`. n1 acknowledges a write and is then drained. If n1
+    # deleted the record when it passed on its hint, only one disk would still have the write.
     world = World(4)
     world.until(world.agreed, 10)
     n1, n2 = NodeId("n1"), NodeId("n2")

@@ -217,7 +217,7 @@ def test_oversized_keys_and_values_are_rejected_with_413(world: World) -> None:
 def test_write_is_rejected_when_the_siblings_would_grow_too_large(
     world: World,
 ) -> None:
-    """Ten blind writes of 1 MB would make the record larger than a frame."""
+    """Ten conflicting values of 1 MB each would make the record too large to replicate."""
     outcomes: list[int] = []
     for _ in range(10):
         response = world.call("n1", PutRequest(b"key", b"x" * 1_000_000))
@@ -447,8 +447,8 @@ def test_acknowledged_key_never_reads_as_absent_while_its_owners_are_down(world:
         world.call("n2", UpdateRequest(b"count%d" % i, CounterAdd(3)))
     world.run(0.1)
     power_cut(world, ("n1", "n2"))
-    said = {asked(world, at, b"key%d" % i) for i in range(100) for at in ("n1", "n2")}
-    assert said == {"found", "no quorum"}
+    outcomes = {asked(world, at, b"key%d" % i) for i in range(100) for at in ("n1", "n2")}
+    assert outcomes == {"found", "no quorum"}
     assert "absent" not in {asked(world, "n1", b"count%d" % i) for i in range(100)}
     for name in ("n3", "n4", "n5"):
         world.start(name)
@@ -458,7 +458,7 @@ def test_acknowledged_key_never_reads_as_absent_while_its_owners_are_down(world:
 
 
 def out_of_reach(world: World, at: str, key: bytes) -> tuple[str, ...]:
-    """Return the nodes that an "absent" response lists as unreachable."""
+    """Read a key that isn't found, and return the nodes that the response lists as unreachable."""
     response = world.call(at, GetRequest(key))
     assert isinstance(response, ReadResponse)
     assert response.versions == EMPTY
@@ -576,8 +576,8 @@ def test_node_reports_the_operations_that_failed_in_the_last_ten_seconds() -> No
     for _ in range(2):
         world.call("n1", PutRequest(b"key", b"red", "text/plain", {}))
     world.run(0.3)
-    told = world.told(PulseReported, by="n1")[-1].recent
-    assert (told.tried, told.failed, told.failed_lately) == (3, 2, 2)
+    reported = world.told(PulseReported, by="n1")[-1].recent
+    assert (reported.tried, reported.failed, reported.failed_lately) == (3, 2, 2)
     world.run(6)
     assert world.told(PulseReported, by="n1")[-1].recent.failed_lately == 0
     world.run(5)

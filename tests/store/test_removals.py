@@ -1,5 +1,5 @@
-"""Removing an element from a set removes everything that a quorum read returns for it, even on a
-replica that missed a write.
+"""Tests that an element can be removed from a replicated set even through a replica that missed
+the element's addition.
 """
 
 from __future__ import annotations

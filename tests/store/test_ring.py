@@ -104,7 +104,8 @@ def test_many_joins_and_leaves_keep_the_load_and_movement_bounds(steps: int) -> 
         after = build_ring(tuple(rng.sample(members, len(members))), 1024, 3, SLACK)
         mean = 1024 * 3 / len(members)
         assert max(after.load().values()) / mean <= 1.10
-        # At best, a join moves one fair share, and a leave moves the replicas of that node.
+        # Ideally, a join moves the mean number of replicas per node, and a leave moves only the
+        # replicas of the node that left.
         (changed,) = set(ring.members) ^ set(after.members)
         best = mean if grow else ring.load()[changed]
         share.append(moved(ring.owners, after.owners) / best)

@@ -120,7 +120,7 @@ def test_former_owner_is_a_complete_source_only_for_its_direct_successors() -> N
     mine = [p for p, owners in enumerate(old.owners) if "n1" in owners]
     assert mine
     for p in mine:
-        assert all(source.is_complete_for(p, heir) for heir in between.owners[p])
+        assert all(source.is_complete_for(p, saved_states) for saved_states in between.owners[p])
         assert not source.is_complete_for(p, NodeId("n6"))
     source.ring_changed(between, after)
     late = [(p, o) for p in mine for o in after.owners[p] if o not in between.owners[p]]

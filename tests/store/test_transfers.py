@@ -68,12 +68,12 @@ def test_transfer_respects_its_bandwidth_limit_and_reports_progress() -> None:
     world.until(world.agreed, 60, "n4 to be filled")
     moved = sum(t.size for t in world.told(TransferFinished, by="n4"))
     assert moved > 100_000
-    # Pages in flight, one per transfer slot, can exceed the budget.
+    # Each concurrent transfer can exceed the bandwidth limit by one page of records.
     in_flight = DEMO.data.transfers_parallel * (4_000 + len(VALUE))
     assert moved <= (world.now - began) * 40_000 / SECOND + in_flight
-    told = world.told(TransferProgressed, by="n4")
-    assert all(p.keys <= p.total and 0 < p.rate <= 44_000 for p in told)
-    assert all(p.eta_us is not None for p in told)
+    reported = world.told(TransferProgressed, by="n4")
+    assert all(p.keys <= p.total and 0 < p.rate <= 44_000 for p in reported)
+    assert all(p.eta_us is not None for p in reported)
     queued = world.told(TransfersQueued, by="n4")
     assert {p for q in queued for p in q.partitions} >= set(
         world.node("n4").placement.owned_partitions()
@@ -112,10 +112,10 @@ def test_transfer_resumes_when_the_new_owner_restarts() -> None:
     halfway = [r for r in running(world, "n4") if r.keys > 30 and not r.merged]
     world.kill("n4")
     world.run(0.3)
-    told = len(world.facts)
+    fact_count = len(world.facts)
     world.start("n4")
     world.until(world.agreed, 60, "n4 to be filled")
-    later = [f.payload for f in world.facts[told:] if f.node == "n4"]
+    later = [f.payload for f in world.facts[fact_count:] if f.node == "n4"]
     started = [s for s in later if isinstance(s, TransferStarted)]
     for was in halfway:
         again = [s for s in started if (s.partition, s.source) == (was.partition, was.source)]
@@ -140,9 +140,9 @@ def test_progress_under_an_older_ring_is_discarded_after_a_restart() -> None:
     world.until(lambda: "n5" in world.node("n4").placement.ring.members, 5)
     world.run(0.0015)  # At this moment, n4 has stored the new ring but no transferred data.
     world.kill("n4")
-    told = len(world.facts)
+    fact_count = len(world.facts)
     world.start("n4")
-    later = [f.payload for f in world.facts[told:] if f.node == "n4"]
+    later = [f.payload for f in world.facts[fact_count:] if f.node == "n4"]
     started = [f for f in later if isinstance(f, TransferStarted)]
     assert started
     assert all(s.keys == 0 for s in started)
@@ -197,7 +197,7 @@ def test_only_a_transfer_that_exists_can_be_cancelled_or_resumed() -> None:
 
 
 def test_blocked_transfer_does_not_refetch_records() -> None:
-    """An incomplete source must not resend its records while an owner is down."""
+    """While a transfer waits for a replica that is down, the other replicas must not resend data."""
     world = loaded(slow(0))
     world.kill("n2")
     world.kill("n3")

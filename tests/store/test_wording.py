@@ -1,4 +1,4 @@
-"""The wording of the store's rejections, and of what its background work waits for."""
+"""Tests of the exact text of the store's errors, and of the status messages of its blocked tasks."""
 
 from __future__ import annotations
 

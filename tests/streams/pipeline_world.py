@@ -33,7 +33,7 @@ def three(
     worker: str = "",
     limit: int = 0,
 ) -> FlowSpec:
-    """Return a pipeline of a source, a relay and a fast consumer that overloads the relay fivefold."""
+    """Return a three-stage pipeline whose source is five times as fast as its middle stage."""
     return FlowSpec(
         name,
         way,
@@ -69,8 +69,8 @@ def stage(world: World, index: int, name: str = "quiz") -> PipelineStage:
 
 def rows(world: World, index: int, name: str = "quiz") -> list[StageRow]:
     """Return all reported measurements of one pipeline stage."""
-    told = [f for f in world.told(FlowMeasured) if f.flow == name]
-    return [row for f in told for row in f.rows if row.index == index]
+    reported = [f for f in world.told(FlowMeasured) if f.flow == name]
+    return [row for f in reported for row in f.rows if row.index == index]
 
 
 class Books:
@@ -106,7 +106,7 @@ class Books:
         self._world.kill(name)
 
     def balance(self) -> Counter[str]:
-        """Return the totals of live and dead stages."""
+        """Return the item counts summed over all pipeline stages, including those on killed nodes."""
         found = self._dead.copy()
         for host in self._world.hosts.values():
             if host.node is not None:
@@ -114,19 +114,19 @@ class Books:
         return found
 
     def quiet(self) -> bool:
-        """Return whether all live stages and sources are empty."""
+        """Return whether no item is waiting in any running pipeline stage or at its source."""
         living = self.balance() - self._dead
         return not living["queued"] and not living["waiting"]
 
     @staticmethod
-    def missing(books: Counter[str]) -> int:
+    def missing(counters: Counter[str]) -> int:
         """Return the number of items that are not delivered, rejected, waiting or queued."""
         known = ("delivered", "refused", "waiting", "queued")
-        return books["arrived"] - sum(books[what] for what in known)
+        return counters["arrived"] - sum(counters[what] for what in known)
 
 
 def asked_and_sent(world: World) -> tuple[dict[object, int], dict[object, int]]:
-    """Return the highest cumulative demand and the number of sent items for each link."""
+    """Return how many items were requested and how many were sent on each link between stages."""
     asked: dict[object, int] = {}
     sent: dict[object, int] = {}
     for sender, to, packet in world.sent:

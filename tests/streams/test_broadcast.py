@@ -218,16 +218,16 @@ def test_two_message_logs_converge_after_exchanging_heads(rng: Random, count: in
             if rng.random() < 0.6:
                 assert ledger.add_if_new(item, 0) != ledger.add_if_new(item, 0)
     left, right = ledgers
-    for teller, asker in ((left, right), (right, left)):
-        wanted = teller.is_behind_peer(asker.stream_positions())
+    for teller, requester in ((left, right), (right, left)):
+        wanted = teller.is_behind_peer(requester.stream_positions())
         news = [
-            asker.add_if_new(item, 0)
-            for item in teller.messages_missing_from(asker.stream_positions(), 0)
+            requester.add_if_new(item, 0)
+            for item in teller.messages_missing_from(requester.stream_positions(), 0)
         ]
         assert all(news)
         assert wanted == any(
             teller.add_if_new(i, 0)
-            for i in list(asker.messages_missing_from(teller.stream_positions(), 0))
+            for i in list(requester.messages_missing_from(teller.stream_positions(), 0))
         )
     assert not left.is_behind_peer(right.stream_positions())
     assert not right.is_behind_peer(left.stream_positions())

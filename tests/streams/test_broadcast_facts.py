@@ -1,4 +1,4 @@
-"""Tests of the facts that trace a broadcast, and of their rate limits."""
+"""Tests of the trace events that nodes report for a broadcast, and of their rate limits."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ def arrivals(world: World) -> list[Fact]:
 
 
 def delivery_fact(world: World, name: str) -> TopicDelivered:
-    told = world.told(TopicDelivered, by=name)
-    assert len(told) == 1
-    return told[0]
+    reported = world.told(TopicDelivered, by=name)
+    assert len(reported) == 1
+    return reported[0]
 
 
 def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
@@ -35,11 +35,11 @@ def test_delivery_facts_form_a_path_back_to_the_origin() -> None:
     assert sorted(f.node for f in arrivals(world)) == others
     hops = {NodeId(name): delivery_fact(world, name).hops for name in others} | {NodeId("n4"): 0}
     for name in others:
-        told = delivery_fact(world, name)
-        assert told.hops == hops[told.came_from] + 1
-        assert (told.origin, told.number, told.recovered) == ("n4", 1, False)
-        assert told.subscribers == (3 if name in ("n2", "n5") else 0)
-        assert 0 < told.took_us < 100_000
+        reported = delivery_fact(world, name)
+        assert reported.hops == hops[reported.came_from] + 1
+        assert (reported.origin, reported.number, reported.recovered) == ("n4", 1, False)
+        assert reported.subscribers == (3 if name in ("n2", "n5") else 0)
+        assert 0 < reported.took_us < 100_000
     assert max(hops.values()) > 1
 
 
@@ -52,10 +52,10 @@ def test_only_deliveries_by_digest_exchange_are_marked_as_repairs() -> None:
     world.until(lambda: all_have(world, 1), 10, "everywhere")
     # Each peer receives the message once, through a tree link unless anti-entropy delivered it.
     ways = {name: delivery_fact(world, name) for name in ("n2", "n3", "n4")}
-    assert [told.recovered for told in ways.values()].count(True) >= 1
-    for name, told in ways.items():
+    assert [reported.recovered for reported in ways.values()].count(True) >= 1
+    for name, reported in ways.items():
         links = world.node(name).topics.neighbours("news")
-        assert told.recovered or told.came_from in links
+        assert reported.recovered or reported.came_from in links
 
 
 def test_scattered_message_reports_its_count_per_node() -> None:
@@ -74,10 +74,10 @@ def test_limited_number_of_broadcasts_is_traced_on_every_node() -> None:
     publish(world, "n1", *(f"m{i}" for i in range(100)))
     world.until(lambda: all_have(world, 100), 2, "everywhere")
     budget = world.config.observe.traced_broadcasts_per_s
-    told = {payload.number for payload in world.told(TopicPublished)}
-    assert budget <= len(told) <= 2 * budget
+    reported = {payload.number for payload in world.told(TopicPublished)}
+    assert budget <= len(reported) <= 2 * budget
     for name in ("n2", "n3"):
-        assert {payload.number for payload in world.told(TopicDelivered, by=name)} == told
+        assert {payload.number for payload in world.told(TopicDelivered, by=name)} == reported
 
 
 def test_delivery_facts_are_rate_limited_per_node() -> None:
@@ -101,9 +101,9 @@ def test_room_messages_leave_trace_budget_for_client_messages() -> None:
         topics.publish("room/r1", b"%d" % number)
     publish(world, "n1", "hello")
     world.run(0.5)
-    told = [payload.topic for payload in world.told(TopicPublished)]
-    assert "news" in told
-    assert 1 <= told.count("room/r1") <= world.config.observe.traced_broadcasts_per_s
+    reported = [payload.topic for payload in world.told(TopicPublished)]
+    assert "news" in reported
+    assert 1 <= reported.count("room/r1") <= world.config.observe.traced_broadcasts_per_s
 
 
 def test_facts_contain_no_terminal_control_characters() -> None:

@@ -30,7 +30,7 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
     rng = Random(f"{seed}/{way}")
     world = world_of(4, seed)
     world.lose(rng.choice([0.0, 0.05]))
-    books = Books(world)
+    counters = Books(world)
     bound = rng.choice([8, 64, 100])
     nodes = rng.choice([(N1, N2, N3), (N2, N3, N2), (N3, N1, NodeId("n4"))])
     spec = three(way, rate=500, lasting_s=8, demand=bound, queue=bound, nodes=nodes)
@@ -40,7 +40,7 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
         victim = rng.choice(nodes[1:])
         match rng.choice(["kill", "pause", "cut", "reset"]):
             case "kill":
-                books.kill(victim)
+                counters.kill(victim)
                 world.run(rng.uniform(0.2, 5))
                 world.start(victim, tuple(n for n in ("n1", "n2") if n != victim)[:1])
             case "pause":
@@ -59,10 +59,10 @@ def test_queues_stay_bounded_and_every_lost_item_is_counted_under_faults(
                 limit = DEMO.flow.unbounded_max if way == "unbounded" else bound
                 assert stage.held_count <= stage.limit == limit
     world.run(12)
-    world.until(books.quiet, 90, "everything that was let in has come out")
+    world.until(counters.quiet, 90, "everything that was let in has come out")
     world.run(1)
-    found = books.balance()
-    missing = books.missing(found)
+    found = counters.balance()
+    missing = counters.missing(found)
     print(dict(found), "missing", missing)
     assert found["arrived"] >= 500 * 8
     # Items whose delivery was unconfirmed when a node died can't be counted exactly.
@@ -148,7 +148,7 @@ def test_link_never_exceeds_demand_and_its_sender_counts_losses(
     link += 1
     inlet.start_new_link(link, 9)
     ask()
-    # Every sent item has arrived, in this epoch or an earlier one, or is counted as lost.
+    # Every sent item either reached the receiver, possibly before a restart, or is counted as lost.
     sent = made - len(outlet.pending)
     assert (
         sent - had_before - inlet.received_total <= outlet.lost_count <= sent - inlet.received_total

@@ -49,7 +49,7 @@ def test_shedding_bounds_the_queue_and_rejects_the_excess() -> None:
     world.run(10)
     assert max(row.longest for row in rows(world, 1)) == 100
     assert stage(world, 1).refused == pytest.approx(8_000, rel=0.05)
-    # An admitted item waits for at most 99 others.
+    # The queue holds 100 items, so an accepted item waits behind at most 99 other items.
     assert rows(world, 2)[-1].p99_us < 100 * COST_US + 100_000
     (first,) = world.told(FlowOverflowed)
     assert (first.stage, first.limit) == ("grade", 100)
@@ -73,17 +73,17 @@ def test_backpressure_rejects_nothing_and_holds_the_excess_at_the_source() -> No
 @pytest.mark.parametrize("way", EVERY_WAY)
 def test_every_item_is_accounted_for(way: Way) -> None:
     world = world_of(3)
-    books = Books(world)
+    counters = Books(world)
     declare(world, three(way, lasting_s=4))
     for _ in range(8):
         world.run(0.5)
-        found = books.balance()
+        found = counters.balance()
         # No pipeline stage counts the items that are in flight between nodes.
-        assert 0 <= books.missing(found) <= 60
+        assert 0 <= counters.missing(found) <= 60
     world.run(40)
-    found = books.balance()
+    found = counters.balance()
     assert found["arrived"] == 4_000
-    assert books.missing(found) == found["queued"] == found["waiting"] == found["lost"] == 0
+    assert counters.missing(found) == found["queued"] == found["waiting"] == found["lost"] == 0
     assert found["delivered"] == 4_000 - found["refused"]
 
 
@@ -93,7 +93,7 @@ def test_stages_respect_demand_and_use_the_genstage_defaults() -> None:
     world.run(8)
     asked, sent = asked_and_sent(world)
     assert len(sent) == 2
-    # The first request is for max_demand, and each later one for at least half of it.
+    # A stage first requests `max_demand` items, and then at least half as many each time.
     first_of_all, *later = sorted(asked.values())
     assert first_of_all >= 1_000
     assert all(total <= 1_000 + 8 * 200 for total in later)
@@ -106,10 +106,10 @@ def test_stages_of_one_node_work_like_those_of_several(way: Way) -> None:
     world = world_of(2)
     declare(world, three(way, nodes=(N2, N2, N2), lasting_s=2))
     world.run(20)
-    books = Books(world).balance()
-    assert books["arrived"] == 2_000
-    assert books["delivered"] == 2_000 - books["refused"]
-    assert (books["refused"] > 0) == (way == "shed")
+    counters = Books(world).balance()
+    assert counters["arrived"] == 2_000
+    assert counters["delivered"] == 2_000 - counters["refused"]
+    assert (counters["refused"] > 0) == (way == "shed")
 
 
 def test_stage_throughput_follows_from_the_cost_per_item() -> None:
@@ -200,10 +200,10 @@ def test_restarted_node_runs_a_stage_that_was_declared_while_it_was_down() -> No
 @pytest.mark.slow
 def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None:
     world = world_of(3)
-    books = Books(world)
+    counters = Books(world)
     declare(world, three("demand", lasting_s=6))
     world.run(3)
-    books.kill("n2")
+    counters.kill("n2")
     world.until(lambda: closed(world), 5, "n2 is dead")
     sent = stage(world, 0).left
     world.run(3)
@@ -212,10 +212,10 @@ def test_demand_of_a_dead_stage_is_dropped_and_renewed_when_it_returns() -> None
     assert 0 < lost <= 100 + 50
     world.start("n2", ("n1",))
     world.run(60)
-    found = books.balance()
+    found = counters.balance()
     assert found["arrived"] == 6_000
     assert found["queued"] == found["waiting"] == 0
-    assert 0 < books.missing(found) <= found["lost"] == lost
+    assert 0 < counters.missing(found) <= found["lost"] == lost
 
 
 def closed(world: World) -> bool:
@@ -227,7 +227,7 @@ def closed(world: World) -> bool:
 @pytest.mark.slow
 def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     world = world_of(3)
-    books = Books(world)
+    counters = Books(world)
     declare(world, three("demand", lasting_s=3))
     world.run(2)
     world.pause("n2")
@@ -235,24 +235,24 @@ def test_stage_wrongly_declared_dead_loses_only_in_flight_items() -> None:
     assert sum(fact.count for fact in world.told(FlowLost)) > 0
     world.resume("n2")
     world.run(40)
-    found = books.balance()
+    found = counters.balance()
     assert sum(fact.count for fact in world.told(FlowLost)) == found["lost"]
     assert found["arrived"] == 3_000
-    assert books.missing(found) == found["lost"] <= 50
+    assert counters.missing(found) == found["lost"] <= 50
 
 
 def test_cut_link_loses_items_and_is_reestablished_after_healing() -> None:
     world = world_of(3)
-    books = Books(world)
+    counters = Books(world)
     declare(world, three("shed", lasting_s=3))
     world.run(1)
     world.partition(("n1", "n3"), ("n2",))
     world.run(0.5)
     world.heal()
     world.run(30)
-    found = books.balance()
+    found = counters.balance()
     assert found["arrived"] == 3_000
-    assert books.missing(found) == found["lost"] > 0
+    assert counters.missing(found) == found["lost"] > 0
     assert found["queued"] == 0
 
 

@@ -160,7 +160,7 @@ def test_scatter_sends_one_message_to_each_subscriber_in_the_cluster() -> None:
     assert delivers(world) == 10
     assert carried(world) == 0
     assert delivery_counts(world) == [3, 0, 7]
-    # The three listeners on n3 are numbered 1 to 3. The other subscribers are only counted.
+    # Only the three connected clients on n3 receive the message. The other subscribers are simulated.
     assert sorted(h.listener for h in given(world, "n3")) == [1, 2, 3]
     assert {(h.item.number, h.item.hops, h.item.origin) for h in given(world, "n3")} == {
         (0, 1, "n2")
@@ -184,10 +184,10 @@ def test_late_or_unsolicited_census_responses_are_ignored() -> None:
     listening(world, 1, 1)
     assert isinstance(world.call("n1", ScatterCommand("news", b"one")), ScatterResult)
     bodies = [packet.body for _, _, packet in world.sent]
-    told = next(body for body in bodies if isinstance(body, SubscribersAnswer))
+    response = next(body for body in bodies if isinstance(body, SubscribersAnswer))
     before = delivers(world)
     node = world.node("n1")
-    for number in (told.number, 7):
+    for number in (response.number, 7):
         node.topics.census.on_count_response(SubscribersAnswer(number, 50), NodeId("n2"))
     world.run(1)
     assert delivers(world) == before == 1

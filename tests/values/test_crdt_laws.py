@@ -151,11 +151,11 @@ class Key(RuleBasedStateMachine):
         self.serial = 0
         self.mine = [""] * REPLICAS
         self.added: dict[int, int] = {}
-        """Every acknowledged increment, by number."""
+        """The amount of every acknowledged increment, keyed by the increment's sequence number."""
         self.knows: list[frozenset[int]] = [frozenset()] * REPLICAS
         """The increments that each replica has seen."""
         self.deleted: set[int] = set()
-        """The increments that a delete has observed."""
+        """The increments that a replica had already received when it deleted the counter."""
 
     def _actor(self, at: int) -> str:
         if not self.mine[at]:
@@ -204,7 +204,7 @@ class Key(RuleBasedStateMachine):
 
 
 class KeyWithDeletes(Key):
-    """A counter with deletes, which must not remove unobserved increments."""
+    """A model of a counter that can be deleted. A delete must not remove concurrent increments."""
 
     @rule(at=replicas)
     def delete(self, at: int) -> None:
@@ -214,8 +214,8 @@ class KeyWithDeletes(Key):
 
     @invariant()
     def the_sum_is_exact(self) -> None:
-        # A writer's deleted increments reappear if it increments concurrently with the delete (see
-        # `counter`). The bounds therefore hold only if no amount is negative.
+        # If a replica increments the counter concurrently with a delete, its earlier increments
+        # reappear. The expected range of the sum is then valid only without negative increments.
         if any(amount < 0 for amount in self.added.values()):
             return
         unseen = sum(a for n, a in self.added.items() if n not in self.deleted)
@@ -235,13 +235,13 @@ TestADeleteLosesNothingUnseen.settings = TestACounterIsExact.settings
 
 
 class SetKey(RuleBasedStateMachine):
-    """A set in the store. An element is expected until a removal has observed its addition."""
+    """A model of an observed-remove set: a removal deletes only the additions that it has seen."""
 
     def __init__(self) -> None:
         super().__init__()
         self.held = [EMPTY] * REPLICAS
         self.adds: list[dict[int, object]] = [{} for _ in range(REPLICAS)]
-        """The live additions that each replica has seen, as a map from number to element."""
+        """For each replica, the elements that were added and not removed, keyed by addition ID."""
         self.gone: list[set[int]] = [set() for _ in range(REPLICAS)]
         self.number = 0
 
