@@ -89,11 +89,8 @@ def duration(us: int, *, minutes: bool = True) -> str:
     total_minutes, rest = divmod(us // 1_000_000, 60)
     if total_minutes < 120:
         return f"{total_minutes} min {rest} s" if rest else f"{total_minutes} min"
-    return (
-        f"{total_minutes / 60:.0f} h"
-        if total_minutes < 48 * 60
-        else f"{total_minutes / 1_440:.0f} days"
-    )
+    hours = total_minutes / 60
+    return f"{hours:.0f} h" if hours < 48 else f"{hours / 24:.0f} days"
 
 
 def latency(us: int) -> str:
@@ -194,12 +191,12 @@ NAME: Final = re.compile(r"[\w.+~-]+@[\w.:+~-]*\w|[\w.@-]*\w")
 _WORD: Final = re.compile(r"\d+|[^\W\d_]+|.")
 
 
-def listed(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
+def listed(names: Sequence[NodeId], limit: int = 5) -> str:
     """Join names with spaces, or return their count if there are more than `limit`."""
     return " ".join(names) if len(names) <= limit else f"{len(names):,} nodes"
 
 
-def joined(names: tuple[NodeId, ...] | list[NodeId], limit: int = 5) -> str:
+def joined(names: Sequence[NodeId], limit: int = 5) -> str:
     """Join names as in "n3 and n4", or return their count if there are more than `limit`."""
     if len(names) < 2 or len(names) > limit:
         return listed(names, limit)
@@ -262,9 +259,7 @@ def abbreviate_names(names: Iterable[str], max_width: int) -> dict[str, str]:
         [abbreviate_name(name, max_width, max_width - 2) for name in full_names],
     )
     for shorter in candidates:
-        if max(map(text_width, shorter), default=0) <= max_width and len({*shorter}) == len(
-            full_names
-        ):
+        if max(map(text_width, shorter)) <= max_width and len({*shorter}) == len(full_names):
             return dict(zip(full_names, shorter, strict=True))
     return {}
 
@@ -278,7 +273,7 @@ def with_verb(names: Sequence[NodeId], singular: str, plural: str, limit: int = 
     """Join node names and append the matching verb form, as in "n3 and n4 are". More than `limit`
     nodes are counted instead of listed.
     """
-    return f"{joined(list(names), limit)} {singular_or_plural(names, singular, plural)}"
+    return f"{joined(names, limit)} {singular_or_plural(names, singular, plural)}"
 
 
 def capitalized(text: str) -> str:

@@ -1,20 +1,18 @@
-"""The state of the key inspector: each node's version of a key, and the results of reads."""
+"""The state of the key inspector: each node's version of a key, and the results of reads.
+
+Facts contain no values, so these come from queries and are never folded. Each response shows one
+node's storage, and gives none of the guarantees of a read.
+"""
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, Literal
+from typing import Literal
 
 import msgspec
 from msgspec import Struct
 
 from cluster.values.members import NodeId
 from cluster.values.versions import CopyShown
-
-if TYPE_CHECKING:
-    NodeKey = NodeId | Any
-    """The key of a table by node. The public API names nodes with `str`, and `Any` permits that lookup."""
-else:
-    NodeKey = NodeId
 
 
 class KeyCopy(Struct, frozen=True):

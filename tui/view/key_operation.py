@@ -126,10 +126,10 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
     key, via = truncate_label(operation.key, limit), f"via {operation.node}"
     writing = operation.kind == "put"
     noun = "Write" if writing else "Read"
-    replicas = joined(list(operation.replicas))
+    replicas = joined(operation.replicas)
+    values = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
     if operation.missed is not None:
-        found = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
-        result = f"= {found}" if found else "was not found"
+        result = f"= {values}" if values else "was not found"
         cause = STALE_CAUSES[operation.missed.cause][0]
         value = truncate_label(operation.missed.value, limit)
         writers, readers = ", ".join(operation.missed.replicas), ", ".join(operation.replicas)
@@ -154,7 +154,6 @@ def describe_operation(operation: KeyOperation, limit: int = LABEL_CHARS_MAX) ->
                 text += f" The key now has {counted(operation.siblings, 'sibling')}."
             return text
         case "ok":
-            values = ", ".join(f'"{truncate_label(value, limit)}"' for value in operation.values)
             verb = "=" if len(operation.values) == 1 else f"has {len(operation.values)} siblings:"
             return f"{key} {verb} {values}. Read {via} from {replicas}."
 

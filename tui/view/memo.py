@@ -8,16 +8,7 @@ comparing them would cost as much as recomputing.
 from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Sequence
-from typing import TYPE_CHECKING, Any, Final, Generic, TypeVar
-
-from cluster.values.members import NodeId
-
-if TYPE_CHECKING:
-    NodeKey = NodeId | Any
-    """The key of a table by node. The public API names nodes with `str`, and `Any` permits that lookup."""
-else:
-    NodeKey = NodeId
-
+from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
 ENTRIES_MAX: Final = 1_024

@@ -125,19 +125,20 @@ def unpack_facts(blob: bytes) -> ChunkFacts:
     """Unpack a chunk. Invalid data always raises DamagedError."""
     try:
         columns = _columns.decode(decompress_bounded(blob, CHUNK_BYTES_MAX))
-        payloads, unknown_count = _decode_payloads(columns.payloads)
-        return _build_facts(columns, payloads, unknown_count)
+        return _build_facts(columns)
     except (IndexError, ValueError, *UNDECODABLE) as error:
         raise DamagedError(f"the facts cannot be decoded ({error})") from None
 
 
-def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: int) -> ChunkFacts:
+def _build_facts(columns: ChunkColumns) -> ChunkFacts:
+    try:
+        payloads, unknown_count = _payload_decoder().decode(_encoder.encode(columns.payloads)), 0
+    except msgspec.ValidationError:
+        payloads = [decode_payload(row) for row in columns.payloads]
+        unknown_count = sum(isinstance(payload, KindUnknown) for payload in payloads)
     count = len(payloads)
-    sizes = {
-        len(column)
-        for column in (columns.source_indexes, columns.seq, columns.at, columns.hlc, columns.seen)
-    }
-    if sizes != {count}:
+    per_fact = columns.source_indexes, columns.seq, columns.at, columns.hlc, columns.seen
+    if any(len(column) != count for column in per_fact):
         raise ValueError("the columns have different lengths")
     latest = [0] * len(columns.sources)
     numbers: list[int] = []
@@ -155,18 +156,3 @@ def _build_facts(columns: ChunkColumns, payloads: list[Payload], unknown_count: 
         basis = [columns.basis.get(index, "reported") for index in range(count)]
     facts = list(map(Fact, nodes, epochs, numbers, clocks, hybrid, payloads, causes, basis))
     return ChunkFacts(facts, list(accumulate(columns.seen)), unknown_count)
-
-
-def _decode_payloads(rows: list[msgspec.Raw]) -> tuple[list[Payload], int]:
-    """Decode the payloads, and return them with the number of unsupported ones."""
-    try:
-        return _payload_decoder().decode(_encoder.encode(rows)), 0
-    except msgspec.ValidationError:
-        pass
-    payloads: list[Payload] = []
-    unknown_count = 0
-    for row in rows:
-        payload = decode_payload(row)
-        unknown_count += isinstance(payload, KindUnknown)
-        payloads.append(payload)
-    return payloads, unknown_count
