@@ -130,13 +130,8 @@ def cut_time_axis(
     skipped = _gaps_to_omit(
         gaps, max(0, right - left - min_piece_width) // (gap_width + min_piece_width)
     )
-    bounds: list[tuple[int, int]] = []
-    since = moments[0]
-    for index, later in enumerate(moments[1:]):
-        if index in skipped:
-            bounds.append((since, moments[index]))
-            since = later
-    bounds.append((since, moments[-1]))
+    last_indexes = [-1, *sorted(skipped), len(moments) - 1]
+    bounds = [(moments[before + 1], moments[last]) for before, last in pairwise(last_indexes)]
     free_columns = max(0, right - left - gap_width * len(skipped) - min_piece_width * len(bounds))
     total = sum(until - since for since, until in bounds)
     pieces: list[AxisSegment] = []

@@ -13,7 +13,7 @@ from itertools import product
 from math import atan2, dist, hypot, tau
 from typing import Final, NamedTuple
 
-from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, Point, ink_index
+from tui.draw.frame import DOTS_X, DOTS_Y, CellXY, DotRaster, Frame, Ink, Point, ink_index
 from tui.draw.node_box import FILLS, NodeBox, drawn_area, paint_node
 from tui.draw.node_layout import (
     SPLIT_LABEL,
@@ -44,6 +44,7 @@ _NAMED_MAX: Final = 14
 """Number of nodes that get a box when there are too many to name all."""
 _ARROW_CELLS_MIN: Final = 3
 _ROUTED_LINKS_MAX: Final = 10
+Polyline = tuple[Point, ...]
 
 
 class Arrow(NamedTuple):
@@ -305,7 +306,7 @@ class _ClusterPainter:
             frame.hit(column, row, 1, 1, node.name)
         dots.copy_to_frame(frame, 0, 0, glyphs, only_blank_cells=True)
 
-    def _reserved_cells(self) -> set[tuple[int, int]]:
+    def _reserved_cells(self) -> set[CellXY]:
         return {
             (x, y)
             for box in self.reserved
@@ -333,7 +334,7 @@ class _ClusterPainter:
         frame, glyphs = self.frame, self.drawing.glyphs
         obstacles = tuple(self.reserved[len(self.walls) :])
         pairs = {(arrow.sender, arrow.receiver) for arrow in self.drawing.arrows}
-        drawn: list[tuple[Arrow, tuple[Point, ...]]] = []
+        drawn: list[tuple[Arrow, Polyline]] = []
         for arrow in self.drawing.arrows:
             source, target = self.areas.get(arrow.sender), self.areas.get(arrow.receiver)
             if source is not None and target is not None and source != target:
@@ -358,9 +359,7 @@ class _ClusterPainter:
         for arrow, route in drawn:
             self._paint_arrow_label(arrow, route)
 
-    def _paint_arrowhead(
-        self, arrow: Arrow, route: tuple[Point, ...], covered: set[tuple[int, int]]
-    ) -> None:
+    def _paint_arrowhead(self, arrow: Arrow, route: Polyline, covered: set[CellXY]) -> None:
         head = _HEADS[self.drawing.glyphs][_end_quarter_turns(route)]
         symbol, role = (SETS[self.drawing.glyphs].no, "bad") if arrow.lost else (head, arrow.role)
         for x, y in map(_cell, reversed(route)):
@@ -370,7 +369,7 @@ class _ClusterPainter:
                 covered.add((x, y))
                 return
 
-    def _paint_arrow_label(self, arrow: Arrow, route: tuple[Point, ...]) -> None:
+    def _paint_arrow_label(self, arrow: Arrow, route: Polyline) -> None:
         width = len(arrow.label)
         cells = [_cell(route[int(len(route) * at)]) for at in (0.5, 0.35, 0.65, 0.2, 0.8)]
         shifts = [(2, 0), (-width - 1, 0), (3, 0), (-width - 2, 0), (-width // 2, -1)]
@@ -384,11 +383,11 @@ def _centre(box: Box) -> Point:
     return (box.x + box.width / 2) * DOTS_X, (box.y + box.height / 2) * DOTS_Y
 
 
-def _cell(point: Point) -> tuple[int, int]:
+def _cell(point: Point) -> CellXY:
     return int(point[0] // DOTS_X), int(point[1] // DOTS_Y)
 
 
-def _end_quarter_turns(route: tuple[Point, ...]) -> int:
+def _end_quarter_turns(route: Polyline) -> int:
     """Return the direction of the last part of a route, as a number of clockwise quarter turns.
     Zero means that the route points to the right.
     """
@@ -396,7 +395,7 @@ def _end_quarter_turns(route: tuple[Point, ...]) -> int:
     return round(atan2(y1 - y0, x1 - x0) / tau * 4) % 4
 
 
-def _trim_to_arrowhead(route: tuple[Point, ...]) -> tuple[Point, ...]:
+def _trim_to_arrowhead(route: Polyline) -> Polyline:
     """Shorten a route whose end is mostly vertical, so that the line meets the base of the
     arrowhead. The shortened route stops where it enters its last row. Other routes are returned
     unchanged.
@@ -432,7 +431,7 @@ def _route_arrow(
     obstacles: tuple[Box, ...],
     two_way: bool,
     lost: bool,
-) -> tuple[Point, ...]:
+) -> Polyline:
     """Return the points of an arrow between two nodes.
 
     The straightest path that avoids the obstacles is chosen. If no path avoids them all, the least
@@ -440,7 +439,7 @@ def _route_arrow(
     a lost message ends at the line that divides a network split.
     """
     others = [box for box in obstacles if box not in (source, target)]
-    best: tuple[int, tuple[Point, ...]] | None = None
+    routes: dict[int, Polyline] = {}
     for bend in (3, 7, 11, -7, 16, -12) if two_way else (0, 5, -5, 9, -9, 14, -14):
         points: list[Point] = []
         cells: dict[Box, bool] = {}
@@ -455,8 +454,7 @@ def _route_arrow(
         path = [cell for cell, visible in cells.items() if visible]
         faults = sum(overlaps(cell, others) or not area.contains(cell) for cell in path)
         faults += max(0, _ARROW_CELLS_MIN - len(path))
-        if best is None or faults < best[0]:
-            best = faults, tuple(points)
+        routes.setdefault(faults, tuple(points))
         if not faults:
             break
-    return best[1] if best else ()
+    return routes[min(routes)]

@@ -154,13 +154,12 @@ def _place_boxes_on_circle(
         boxes = ((d, reserved(_box_at(area.point(angle, d), width, height))) for d in distances)
         return next((distance for distance, box in boxes if area.contains(box)), 0.0)
 
-    limits = (
-        [max_fitting_distance(turn) for turn in angles] if len(angles) > 1 else [0.0] * len(angles)
-    )
+    limits = [max_fitting_distance(turn) if len(angles) > 1 else 0.0 for turn in angles]
+    walls = split_dividers(area)
     # A true circle looks best. Pushing each node out as far as it goes makes room for more.
     for distances in ([min([0.8, *limits])] * len(angles), limits):
         boxes: list[Box] = []
-        taken = list(split_dividers(area))
+        taken = list(walls)
         for turn, distance in zip(angles, distances, strict=True):
             box = _box_at(area.point(turn, distance), width, height)
             if not area.contains(reserved(box)) or overlaps(reserved(box), taken):
@@ -175,10 +174,9 @@ def _place_boxes_on_circle(
     # cluster, a name that touches the band is better than a dot.
     points = [area.point(turn, distance) for turn, distance in zip(angles, limits, strict=True)]
     is_small_split = len(area.sides) > 1 and len(points) <= _TALL_NODES_MAX
-    areas = (
-        area._replace(radius=area.radius + n * DOTS_X) for n in range(3 if is_small_split else 1)
-    )
-    layouts = (_place_boxes_near(each, points, width, split_dividers(area)) for each in areas)
+    margins = (0, DOTS_X, 2 * DOTS_X) if is_small_split else (0,)
+    areas = (area._replace(radius=area.radius + margin) for margin in margins)
+    layouts = (_place_boxes_near(each, points, width, walls) for each in areas)
     return next(filter(None, layouts), None)
 
 

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, Frame, Ink, StyledText, ink_index
+from tui.draw.frame import Button, ColourRole, Frame, Ink, StyledText, ink_index
 from tui.names import TAB_DIGITS, ScreenName
 from tui.view.text_width import clip, text_width
 
@@ -64,6 +64,14 @@ class Box(NamedTuple):
         return self._replace(width=columns), rest
 
 
+TextVariants = Sequence[str]
+"""Alternative wordings of one text, longest first."""
+OmittedCount = int
+"""The number of items that a painter left out for lack of room."""
+RemainingBox = Box
+"""The part of an area that a painter has left free."""
+
+
 def fit(text: str, width: int) -> str:
     """Return the text, or as much of it as fits with an ellipsis."""
     return text if text_width(text) <= width else clip(text, max(0, width - 1)).rstrip() + "…"
@@ -79,6 +87,18 @@ def first_fitting(variants: Sequence[str], width: int) -> str:
     return ""
 
 
+def muted_legend(*notes: str) -> list[StyledText]:
+    """Return a legend entry in the muted colour for each note that isn't empty."""
+    return [[(note, "muted")] for note in notes if note]
+
+
+def paste_with_click_targets(frame: Frame, picture: Frame, x: int, y: int) -> None:
+    """Copy a picture and its click targets to (x, y)."""
+    frame.paste(picture, x, y)
+    for hit in picture.hits:
+        frame.hit(x + hit.x, y + hit.y, hit.width, hit.height, hit.target)
+
+
 def paint_panel(
     frame: Frame,
     box: Box,
@@ -87,9 +107,9 @@ def paint_panel(
     tab: ScreenName | None = None,
     subtitle: str = "",
     status: Sequence[str] = (),
-    status_role: str = "muted",
+    status_role: ColourRole = "muted",
     legend: Sequence[StyledText] = (),
-    border: str = "border",
+    border: ColourRole = "border",
 ) -> Box:
     """Draw a panel's border and return the content area, which has a margin of one column.
 
@@ -112,7 +132,7 @@ def paint_panel(
     return box.inset(2, 1)
 
 
-def _paint_border(frame: Frame, box: Box, role: str) -> None:
+def _paint_border(frame: Frame, box: Box, role: ColourRole) -> None:
     line = "─" * (box.width - 2)
     frame.text(box.x, box.y, f"╭{line}╮", role)
     frame.text(box.x, box.bottom - 1, f"╰{line}╯", role)
@@ -137,16 +157,14 @@ def _paint_title(frame: Frame, box: Box, title: str, tab: ScreenName | None) -> 
 
 
 def _paint_legend(frame: Frame, box: Box, entries: Sequence[StyledText]) -> None:
-    x = box.x + 1
+    x, y = box.x + 1, box.bottom - 1
     for entry in entries:
         if x + sum(text_width(text) for text, _ in entry) + 2 < box.right - 1:
-            start, x = x + 1, frame.runs(x, box.bottom - 1, [(" ", ""), *entry, (" ", "")])
+            start, x = x + 1, frame.runs(x, y, [(" ", ""), *entry, (" ", "")])
             if entry and entry[0][1] == INVERTED.fg:
-                frame.text(
-                    start, box.bottom - 1, entry[0][0], INVERTED.fg, bg=INVERTED.bg, bold=True
-                )
+                frame.text(start, y, entry[0][0], INVERTED.fg, bg=INVERTED.bg, bold=True)
 
 
-def paint_badge(frame: Frame, x: int, y: int, text: str, role: str) -> int:
+def paint_badge(frame: Frame, x: int, y: int, text: str, role: ColourRole) -> int:
     """Draw a label on a coloured background, and return the next column."""
     return frame.text(x, y, f" {text} ", "badge", bg=role, bold=True)

@@ -13,7 +13,17 @@ from functools import lru_cache
 from math import atan2, cos, hypot, sin, tau
 from typing import Final, Literal, NamedTuple
 
-from tui.draw.frame import DOTS_X, DOTS_Y, Frame, Ink, Point, dot_pattern, ink_index
+from tui.draw.frame import (
+    DOTS_X,
+    DOTS_Y,
+    CellXY,
+    Frame,
+    Ink,
+    Point,
+    StyledSpan,
+    dot_pattern,
+    ink_index,
+)
 from tui.draw.panel import Box
 from tui.glyphs import GlyphSet
 
@@ -81,7 +91,7 @@ class RingGeometry(NamedTuple):
     def centre(self) -> Point:
         return self.width * DOTS_X / 2, self.height * DOTS_Y / 2
 
-    def cell_at(self, angle: float) -> tuple[int, int]:
+    def cell_at(self, angle: float) -> CellXY:
         """Return the cell at a position on the ring, halfway between its inner and outer edge.
         `angle` is a fraction of the full circle.
         """
@@ -97,7 +107,7 @@ class _RingCell(NamedTuple):
     dots: dict[Weight, int]
 
 
-def legend_swatch(arc: Arc, glyphs: GlyphSet) -> tuple[str, str]:
+def legend_swatch(arc: Arc, glyphs: GlyphSet) -> StyledSpan:
     """Return the text and the colour role that represent a partition's style in a legend."""
     return _SWATCHES[glyphs][arc.weight] * 2, arc.role
 
@@ -148,7 +158,7 @@ def _cell_glyph(cell: _RingCell, weight: Weight, glyphs: GlyphSet, mask: int) ->
 
 
 @lru_cache(maxsize=8)
-def _segment_dots(band: RingGeometry, starts: tuple[float, ...]) -> dict[tuple[int, int], int]:
+def _segment_dots(band: RingGeometry, starts: tuple[float, ...]) -> dict[CellXY, int]:
     """Return the dots of each cell that remain when a gap is left at the start of each segment.
     A tiny segment has no gap, which would hide it.
     """

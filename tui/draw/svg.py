@@ -16,7 +16,7 @@ from typing import Final
 from msgspec import Struct
 from rich.color import Color
 
-from tui.draw.frame import Frame, Ink, ink_at
+from tui.draw.frame import QUADRANTS, Frame, Ink, ink_at
 from tui.draw.themes import Palette, Theme
 from tui.view.text_width import SECOND_HALF
 
@@ -40,16 +40,23 @@ class TextRun(Struct, frozen=True, array_like=True):
 
 def frame_to_svg(frame: Frame, palette: Palette = "dark") -> str:
     theme = Theme("truecolor", palette)
+    rows = (row_to_svg(frame, y, theme) for y in range(frame.height))
+    return svg_document(frame, palette, "".join(rows), frame.words)
+
+
+def svg_document(frame: Frame, palette: Palette, content: str, description: str = "") -> str:
+    """Wrap SVG elements in an image that has the size of `frame`."""
     width, height = frame.width * CELL_W, frame.height * CELL_H
-    parts = [
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" role="img">',
-        f"<desc>{escape(frame.words)}</desc>" if frame.words else "",
-        f'<rect width="{width}" height="{height}" fill="{background(palette)}"/>',
-        f'<g font-family="monospace" font-size="{FONT}" xml:space="preserve">',
-    ]
-    for y in range(frame.height):
-        parts += (svg_element(run, y) for run in text_runs(frame, y, theme))
-    return "".join((*parts, "</g></svg>"))
+    desc = f"<desc>{escape(description)}</desc>" if description else ""
+    return (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height}" role="img">{desc}'
+        f'<rect width="{width}" height="{height}" fill="{background(palette)}"/>'
+        f'<g font-family="monospace" font-size="{FONT}" xml:space="preserve">{content}</g></svg>'
+    )
+
+
+def row_to_svg(frame: Frame, y: int, theme: Theme) -> str:
+    return "".join(svg_element(run, y) for run in text_runs(frame, y, theme))
 
 
 def background(palette: Palette) -> str:
@@ -93,7 +100,7 @@ def svg_element(run: TextRun, y: int) -> str:
     )
 
 
-QUARTERS: Final = {character: mask for mask, character in enumerate(" ▘▝▀▖▌▞▛▗▚▐▜▄▙▟█")}
+QUARTERS: Final = {character: mask for mask, character in enumerate(QUADRANTS)}
 """The filled quarters of each block character, as a bit mask. Large letters are drawn as shapes,
 because some fonts leave gaps between these characters or give them another width.
 """

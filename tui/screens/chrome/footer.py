@@ -7,14 +7,14 @@ from functools import lru_cache
 from typing import Final
 
 from tui.draw.frame import Button, Frame
-from tui.draw.panel import fit
+from tui.draw.panel import fit, paste_with_click_targets
 from tui.fold.fold import fact_text
 from tui.footer import FooterAction, fit_actions, footer_actions
 from tui.glyphs import SETS, GlyphSet, convert_for_glyph_set
 from tui.names import Action, ScreenName
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import TIMELINE_MIN_HEIGHT
-from tui.screens.chrome.tabs import BAR, paste_row
+from tui.screens.chrome.tabs import BAR
 from tui.screens.panels.wrapping import fit_sentence
 from tui.view.format import log_source_label
 
@@ -99,7 +99,7 @@ def paint_footer(
     """Draw the footer. If `only` is not empty, show only those actions."""
     actions = tuple(a for a in footer_actions(scene, screen) if not only or a.actions[0] in only)
     row = _row(_footer_message(frame, scene), actions, frame.width, scene.glyphs)
-    paste_row(frame, row, frame.height - 1)
+    paste_with_click_targets(frame, row, 0, frame.height - 1)
 
 
 @lru_cache(maxsize=16)

@@ -32,14 +32,8 @@ def paint_input(frame: Frame, line: TypedLine) -> None:
         start += 1
     frame.text(x, y, clip(line.text[start:], room), "title", bg=_BG)
     under_cursor = line.text[line.cursor : line.cursor + 1] or " "
-    frame.text(
-        x + text_width(line.text[start : line.cursor]),
-        y,
-        under_cursor,
-        "frozen",
-        bg="frozen.bg",
-        bold=True,
-    )
+    cursor_x = x + text_width(line.text[start : line.cursor])
+    frame.text(cursor_x, y, under_cursor, "frozen", bg="frozen.bg", bold=True)
     hint = line.hint or _HINTS.get(line.kind, "")
     if x + text_width(line.text) + len(hint) + 6 < frame.width:
         frame.right(frame.width - 1, y, hint, "muted", bg=_BG)
@@ -49,11 +43,9 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
     """Draw the last word of as many completions as fit, including the selected one."""
     frame.text(0, y, " " * frame.width, bg=_BG)
     words = [text.rpartition(" ")[2] for text in line.completions]
+    widths = [text_width(word) + 2 for word in words[: line.completion_index + 1]]
     first = 0
-    while (
-        line.completion_index > first
-        and _total_word_width(words[first : line.completion_index + 1]) > frame.width - 6
-    ):
+    while first < line.completion_index and sum(widths[first:]) > frame.width - 6:
         first += 1
     x = 1 if first == 0 else frame.text(1, y, "… ", "muted", bg=_BG)
     for place, word in enumerate(words[first:], start=first):
@@ -64,7 +56,3 @@ def _paint_completions(frame: Frame, line: TypedLine, scene: Scene, y: int) -> N
         if selected:
             frame.text(x - 1, y, SETS[scene.glyphs].here, "notice", bg=_BG, bold=True)
         x = frame.text(x, y, word, "title" if selected else "muted", bg=_BG, bold=selected) + 2
-
-
-def _total_word_width(words: list[str]) -> int:
-    return sum(text_width(word) + 2 for word in words)

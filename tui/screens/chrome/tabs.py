@@ -12,7 +12,8 @@ from __future__ import annotations
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Button, ClickRegion, Frame
+from tui.draw.frame import Button, Frame
+from tui.draw.panel import paste_with_click_targets
 from tui.names import SCREEN_TITLES, TAB_DIGITS, ScreenName
 from tui.status.state.system import reports
 from tui.view.model import ClusterView
@@ -85,13 +86,7 @@ def _overflow_tab(screen: ScreenName, title: str, hidden: tuple[ScreenName, ...]
 
 def paint_tabs(frame: Frame, tabs: tuple[Tab, ...]) -> None:
     """Draw the tab bar in the first row of the frame."""
-    paste_row(frame, _render_tab_row(tabs, frame.width), 0)
-
-
-def paste_row(frame: Frame, row: Frame, y: int) -> None:
-    """Copy a cached row into a frame, with its click targets."""
-    frame.paste(row, 0, y)
-    frame.hits += [ClickRegion(hit.x, y, hit.width, 1, hit.target) for hit in row.hits]
+    paste_with_click_targets(frame, _render_tab_row(tabs, frame.width), 0, 0)
 
 
 @lru_cache(maxsize=16)

@@ -100,12 +100,8 @@ def _paint_marks(
             continue
         for start in (column + 1, column - text_width(label)):
             cells = range(start, start + text_width(label))
-            if (
-                start >= 0
-                and cells.stop <= span
-                and taken.isdisjoint(cells)
-                and position not in cells
-            ):
+            is_free = taken.isdisjoint(cells) and position not in cells
+            if is_free and start >= 0 and cells.stop <= span:
                 frame.text(columns[start], y, label, role, bold=True)
                 frame.hit(columns[start], y, text_width(label), 1, TimeRange(mark.t, mark.t))
                 taken.update(cells)

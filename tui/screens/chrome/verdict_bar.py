@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from tui.draw.frame import Frame
+from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import paint_badge
 from tui.glyphs import SETS, Glyphs
 from tui.names import ScreenName
@@ -22,7 +22,7 @@ _WORD_MIN_WIDTH: Final = 60
 _FIRST_SENTENCE: Final = re.compile(r".*?[.:;](?= )")
 
 
-def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
+def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, ColourRole, ColourRole]:
     """Return how the status bar shows a cluster state such as HEALTHY. The result is a symbol, the
     colour role of the badge and the colour role of the bar.
     """
@@ -39,23 +39,17 @@ def _state_style(state: ClusterState, glyphs: Glyphs) -> tuple[str, str, str]:
             return glyphs.dead, "bad", "bad.bg"
 
 
-def paint_state_badge(frame: Frame, scene: Scene, state: ClusterState) -> tuple[int, str]:
-    """Draw the status bar and the badge with the cluster state. Return the column at which the
-    message starts, and the bar's colour role.
-    """
-    symbol, role, bar = _state_style(state, SETS[scene.glyphs])
-    frame.text(0, ROW, " " * frame.width, bg=bar)
-    label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
-    return paint_badge(frame, 0, ROW, label, role) + 1, bar
-
-
 def paint_verdict(
     frame: Frame, scene: Scene, screen: ScreenName, line: StatusLine | None, detail: str
 ) -> None:
     """Draw the status row. `line` replaces the cluster's health summary, and `detail` is shown if
     there is room.
     """
-    x, bar = paint_state_badge(frame, scene, cluster_state(scene.view, scene.now))
+    state = cluster_state(scene.view, scene.now)
+    symbol, role, bar = _state_style(state, SETS[scene.glyphs])
+    frame.text(0, ROW, " " * frame.width, bg=bar)
+    label = f"{symbol} {state}" if frame.width >= _WORD_MIN_WIDTH else symbol
+    x = paint_badge(frame, 0, ROW, label, role) + 1
     room = max(1, frame.width - x - 1)
     # The charts of the Metrics tab measure the rates over other intervals than the verdict does.
     line = line or brief_verdict(scene.view, scene.now, room, rates=screen != "plots")

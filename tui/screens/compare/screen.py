@@ -7,6 +7,7 @@ clusters produce the results, so the live cluster is not affected.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -21,7 +22,7 @@ from cluster.experiments.compare.results import (
     percent,
 )
 from tui.draw.axis import TimeAxis
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS
@@ -83,7 +84,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         paint_below(frame, scene, below)
     elif body.height >= 13:
         schedules, body = body.split_top(4)
-        _paint_schedule_row(frame, scene, schedules, comparison)
+        _paint_schedule_row(frame, scene, schedules)
     if comparison is None:
         if not has_sidebar and body.height >= 25:
             body, measures = body.split_bottom(len(HEAD) + 2)
@@ -109,20 +110,14 @@ def render_comparison(comparison: Comparison, scene: Scene, width: int) -> Frame
     about = wrap(comparison.about, width - 4)
     mark_rows = len(_mark_rows(scene, comparison, width - 4))
     row_height = _result_entry_height(comparison, width)
-    heights = (
-        len(about) + 2,
-        4 + mark_rows + 2 * len(comparison.rows),
-        3 + row_height * len(comparison.rows),
-    )
+    names = [row.architecture for row in comparison.rows]
+    heights = len(about) + 2, 4 + mark_rows + 2 * len(names), 3 + row_height * len(names)
     frame = Frame(width, sum(heights))
     header, rest = Box(0, 0, width, frame.height).split_top(heights[0])
     inner = paint_panel(frame, header, comparison.schedule, status=_run_descriptions(comparison))
-    for y, line in enumerate(about, inner.y):
-        frame.text(inner.x, y, line)
+    frame.write_lines(inner.x, inner.y, about)
     strips, results = rest.split_top(heights[1])
-    _paint_availability(
-        frame, scene, strips, comparison, tuple(r.architecture for r in comparison.rows)
-    )
+    _paint_availability(frame, scene, strips, comparison, names)
     _paint_results(frame, scene, results, comparison, row_height)
     return frame
 
@@ -146,13 +141,11 @@ def _paint_schedule_name(frame: Frame, scene: Scene, x: int, y: int, name: str) 
     return frame.text(x, y, glyphs.yes if done else " ", "good")
 
 
-def _paint_schedule_row(
-    frame: Frame, scene: Scene, box: Box, comparison: Comparison | None
-) -> None:
-    inner = paint_panel(
-        frame, box, "Fault schedule", status=_run_descriptions(comparison) if comparison else ()
-    )
+def _paint_schedule_row(frame: Frame, scene: Scene, box: Box) -> None:
     chosen = scene.compare.chosen
+    comparison = scene.compare.found.get(chosen)
+    status = _run_descriptions(comparison) if comparison else ()
+    inner = paint_panel(frame, box, "Fault schedule", status=status)
     spare = inner.width + 2 - sum(len(name) + 2 for name in SCHEDULES)
     x = inner.x - 1
     for name in SCHEDULES if spare >= 0 else (chosen,):
@@ -213,8 +206,7 @@ def _paint_architectures(frame: Frame, scene: Scene, box: Box, *, show_hint: boo
         x = inner.x + NAME
         if inner.width >= 70:
             x = _paint_node_roles(frame, scene, x, y, name, tall=tall)
-        for row, line in enumerate(_wrapped_definition(name, scene, inner.right - x, step)):
-            frame.text(x, y + row, line)
+        frame.write_lines(x, y, _wrapped_definition(name, scene, inner.right - x, step))
 
 
 def _paint_node_roles(
@@ -249,11 +241,7 @@ def _paint_start_prompt(frame: Frame, scene: Scene, box: Box) -> None:
 
 
 def _paint_availability(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    comparison: Comparison,
-    names: tuple[ArchitectureName, ...],
+    frame: Frame, scene: Scene, box: Box, comparison: Comparison, names: Sequence[ArchitectureName]
 ) -> None:
     glyphs, state = SETS[scene.glyphs], scene.compare
     status, role = _run_descriptions(comparison) if box.x else (), "muted"
@@ -297,7 +285,7 @@ def _paint_availability(
         frame.runs(inner.x, row, caption)
 
 
-def _mark_symbol_and_colour(scene: Scene, *, is_failure: bool) -> tuple[str, str]:
+def _mark_symbol_and_colour(scene: Scene, *, is_failure: bool) -> StyledSpan:
     down, up = "v^" if scene.glyphs == "ascii" else "▼▲"
     return (down, "bad") if is_failure else (up, "good")
 
@@ -365,7 +353,7 @@ def _paint_time_axis(frame: Frame, scene: Scene, axis: TimeAxis, y: int) -> None
 # --- results ---------------------------------------------------------------------------------------
 
 
-def result_cells(row: ArchitectureResult) -> list[tuple[str, str]]:
+def result_cells(row: ArchitectureResult) -> list[StyledSpan]:
     """Return the text and the colour role of each measurement, in the column order of `HEAD`."""
     measures = row.measures
     share = measures.total.success_rate
@@ -405,14 +393,8 @@ def _paint_results(
         [("moved: replicas, counted at every move", "muted")],
         [("clients don't retry", "muted")],
     ]
-    inner = paint_panel(
-        frame,
-        box,
-        "Results",
-        status=(status,),
-        status_role="bad" if losing else "good",
-        legend=legend,
-    )
+    role = "bad" if losing else "good"
+    inner = paint_panel(frame, box, "Results", status=(status,), status_role=role, legend=legend)
     if not inner.height:
         return
     spare = inner.width - _TABLE_WIDTH
@@ -434,5 +416,4 @@ def _paint_results(
         if row_height > skipped:
             width = max(2, inner.right - verdict_x)
             lines = wrap(result.verdict, width, max_lines=row_height - skipped, placeholder="…")
-            for row, line in enumerate(lines, y + skipped):
-                frame.text(verdict_x, row, line, "muted")
+            frame.write_lines(verdict_x, y + skipped, lines, "muted")

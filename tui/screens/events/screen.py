@@ -82,11 +82,14 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
     missed = f", {scene.view.lost:,} missed" if scene.view.lost else ""
     received = f"{counted(scene.view.facts, 'fact')} received"
     is_polled = engine_info(scene.view) is not None
+    subtitle = "newest last"
+    if len(scene.view.events) >= EVENTS_MAX:  # A full log has dropped its oldest lines.
+        subtitle = f"of the last {duration(scene.now - scene.view.events[0].at)}"
     inner = paint_panel(
         frame,
         box,
         "Single reports" if is_unmerged else "Events",
-        subtitle=_time_range_subtitle(scene),
+        subtitle=subtitle,
         status=[counted(len(known), "event") + missed if is_polled else received + missed],
         status_role="warn" if missed else "muted",
         legend=[[entry] for entry in notes if entry[0]],
@@ -99,16 +102,6 @@ def _paint_log(frame: Frame, scene: Scene, box: Box) -> None:
             frame.text(inner.x - 1, y, SETS[scene.glyphs].here, "selection", bold=True)
     if not shown:
         _paint_empty_message(frame, scene, inner)
-
-
-def _time_range_subtitle(scene: Scene) -> str:
-    """Return the subtitle of the event log. The subtitle is normally "newest last". Once the log is
-    full, the subtitle gives the time span that the log covers.
-    """
-    events = scene.view.events
-    if len(events) < EVENTS_MAX:
-        return "newest last"
-    return f"of the last {duration(max(0, scene.now - events[0].at))}"
 
 
 def _involves_node(line: EventLine, name: str) -> bool:

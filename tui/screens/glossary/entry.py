@@ -17,10 +17,6 @@ Words = Callable[[Scene], str]
 """Returns a sentence with current values, or an empty string."""
 
 
-def _empty_text(_scene: Scene) -> str:
-    return ""
-
-
 class Explanation(Struct, frozen=True):
     """A glossary entry that defines one or more labels of the dashboard."""
 
@@ -28,7 +24,7 @@ class Explanation(Struct, frozen=True):
     """The labels as screens write them. The longest match wins. A label with leading spaces matches only at
     the start of a text, because it means something else within a sentence."""
     definition: str
-    current_values: Words = _empty_text
+    current_values: Words = lambda _scene: ""
     """Returns the sentence with the current values."""
     screens: tuple[ScreenName, ...] = ()
     """The screens on which the entry applies. Empty for all."""
@@ -59,12 +55,8 @@ def definition_text(entry: Explanation, scene: Scene) -> str:
     if engine is None:
         return usual
     ring = common_ring(scene.view.nodes, scene.now)
-    said = (
-        entry.master_definition
-        if ring is not None and ring.led and entry.master_definition
-        else entry.external_definition
-    )
-    return (said or usual).replace("{}", engine.engine)
+    with_masters = entry.master_definition if ring is not None and ring.led else ""
+    return (with_masters or entry.external_definition or usual).replace("{}", engine.engine)
 
 
 E = Explanation

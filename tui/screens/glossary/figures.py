@@ -20,7 +20,7 @@ from tui.status.state.coverage import (
 from tui.status.state.masters import architecture_of, leaders
 from tui.view.format import counted, duration, joined, latency, listed
 from tui.view.model import NodeView, Sample
-from tui.view.series import operations_per_second
+from tui.view.series import operations_per_second, slowest_us
 
 MOST: Final = 3
 """The most examples that a sentence lists."""
@@ -174,10 +174,7 @@ def _latest(value: Callable[[Sample], int], metric: str) -> Words:
 
     def describe_peak(scene: Scene) -> str:
         found = {
-            node.name: max(
-                (value(sample) for sample in node.samples if sample.at > scene.now - NOW_US),
-                default=0,
-            )
+            node.name: max((value(s) for s in node.samples if s.at > scene.now - NOW_US), default=0)
             for node in live_nodes(scene)
         }
         if not any(found.values()):
@@ -188,7 +185,7 @@ def _latest(value: Callable[[Sample], int], metric: str) -> Words:
     return describe_peak
 
 
-p99_now: Final = _latest(lambda s: max(s.rates.put_p99_us, s.rates.get_p99_us), "Now it is at most")
+p99_now: Final = _latest(slowest_us, "Now it is at most")
 p50_now: Final = _latest(lambda s: max(s.rates.put_p50_us, s.rates.get_p50_us), "Now it is at most")
 lag_now: Final = _latest(lambda s: s.lag_us, "Now the worst is")
 
@@ -220,12 +217,8 @@ def describe_incidents(scene: Scene) -> str:
     past = scene.view.incidents
     if not past:
         return "Nothing has failed yet."
-    open_ = [incident.subject for incident in past if not incident.ended]
-    return (
-        f"Still open: {joined(list(dict.fromkeys(open_)))}."
-        if open_
-        else "All incidents have ended."
-    )
+    nodes = list(dict.fromkeys(incident.subject for incident in past if not incident.ended))
+    return f"Still open: {joined(nodes)}." if nodes else "All incidents have ended."
 
 
 def describe_fact_count(scene: Scene) -> str:

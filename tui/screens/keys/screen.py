@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.values.rooms import room_of
-from tui.draw.frame import Frame
+from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
@@ -20,6 +20,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.observed.keys import paint_keys_screen
 from tui.screens.panels.followed import followed_key
+from tui.screens.panels.parts import TONE_ROLE, node_name_colour
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.key_detail import (
@@ -85,7 +86,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
 
 
 def _paint_line(
-    frame: Frame, box: Box, row: int, text: str, role: str = "", column: int = 0
+    frame: Frame, box: Box, row: int, text: str, role: ColourRole = "", column: int = 0
 ) -> None:
     """Write one line of a panel, shortened to the panel's width."""
     if row < box.height and box.width - column > 1:
@@ -148,36 +149,26 @@ def _paint_key(frame: Frame, x: int, y: int, key: str, width: int, *, selected: 
 
 def _paint_replicas(frame: Frame, scene: Scene, area: Box, inspection: Inspection) -> Box:
     """Paint the Replicas panel at the top of the area, and return the rest of the area."""
-    ring = common_ring(scene.view.nodes, scene.now)
-    location = (
-        locate_key(scene.view, ring, inspection.key)
-        if ring is not None and inspection.key
-        else None
-    )
+    key, ring = inspection.key, common_ring(scene.view.nodes, scene.now)
+    location = locate_key(scene.view, ring, key) if ring is not None and key else None
     owners = location.replicas if location is not None else ()
     unreported = unavailable_reason(scene.view, "copies")
     summary = StatusLine(unreported, "muted") if unreported else replica_summary(inspection, owners)
     notes = [(line, summary.tone) for line in wrap(summary.text, max(10, area.width - 4))[:3]]
-    if (room := room_of(inspection.key.encode())) is not None:
+    if (room := room_of(key.encode())) is not None:
         notes.append((f"This key is the record of room {room}.", "muted"))
-    copies = {copy.node: copy for copy in inspection.copies}
-    holders = [
-        copy.node for copy in inspection.copies if copy.held is not None and copy.held.siblings
-    ]
+    holders = [copy.node for copy in inspection.copies if copy.held and copy.held.siblings]
     nodes = list(dict.fromkeys((*owners, *holders)))
     gap = 1 if area.height >= 26 else 0
     table_rows = gap + 1 + len(nodes) if nodes else 0
     box, rest = area.split_top(len(notes) + table_rows + 2)
-    title = (
-        f"Replicas of {truncate_label(inspection.key, max(8, area.width - 36))}"
-        if inspection.key
-        else "Replicas"
-    )
+    title = f"Replicas of {truncate_label(key, max(8, area.width - 36))}" if key else "Replicas"
     inner = paint_panel(frame, box, title, status=_location_labels(location))
     for row, (text, role) in enumerate(notes):
         _paint_line(frame, inner, row, text, role)
     _, table = inner.split_top(len(notes) + gap)
     if nodes:
+        copies = {copy.node: copy for copy in inspection.copies}
         rows = [(copies.get(name, KeyCopy(name, 0)), name in owners) for name in nodes]
         _paint_table(frame, scene, table, inspection, rows)
     return rest
@@ -211,9 +202,7 @@ def _paint_table(
             state = node_state(scene.view, copy.node, scene.now)
             _paint_line(frame, box, row, state.glyph(scene.glyphs), state.role)
         name = truncate_label(copy.node, role_x - 4)
-        _paint_line(
-            frame, box, row, name, "selection" if copy.node == scene.selected else "title", 2
-        )
+        _paint_line(frame, box, row, name, node_name_colour(scene, copy.node), 2)
         if copy.node == scene.selected:
             _paint_line(frame, box, row, SETS[scene.glyphs].here, "selection", 1)
         frame.hit(box.x, box.y + row, min(role_x, box.width), 1, copy.node)
@@ -274,11 +263,8 @@ def _paint_quorums(frame: Frame, scene: Scene, area: Box) -> Box:
 def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection) -> None:
     if box.height < 3 or engine_info(scene.view) is not None:
         return
-    events = (
-        key_history(inspection.copies, scene.view.trace, inspection.key, scene.now)
-        if inspection.key
-        else []
-    )
+    key = inspection.key
+    events = key_history(inspection.copies, scene.view.trace, key, scene.now) if key else []
     hidden = max(0, len(events) - (box.height - 2))
     notes = [f"{counted(hidden, 'earlier event')} not shown"] if hidden else []
     # A master numbers the writes of all keys together, so its versions don't count a key's writes.
@@ -302,9 +288,7 @@ def _paint_history(frame: Frame, scene: Scene, box: Box, inspection: Inspection)
     for row, event in enumerate(events):
         _paint_line(frame, inner, row, clock(scene, event.at, 3), "faint")
         _paint_line(frame, inner, row, event.dot or event.node, "title", 14)
-        _paint_line(
-            frame, inner, row, event.text, "" if event.tone == "plain" else event.tone, text_x
-        )
+        _paint_line(frame, inner, row, event.text, TONE_ROLE[event.tone], text_x)
 
 
 def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReadResult, ...]) -> None:
@@ -317,15 +301,6 @@ def _paint_reads(frame: Frame, box: Box, readings: tuple[KeyReadResult, ...]) ->
 
 
 def _describe_read(reading: KeyReadResult) -> str:
-    source = f"from {listed(reading.replicas)} in {latency(reading.took_us)}"
-    match reading.status:
-        case 200:
-            return f"one value, {source}"
-        case 300:
-            return f"siblings, {source}"
-        case 404:
-            return f"not found, {source}"
-        case 0:
-            return "no response"
-        case status:
-            return f"HTTP {status}: {reading.detail}"
+    if result := {200: "one value", 300: "siblings", 404: "not found"}.get(reading.status):
+        return f"{result}, from {listed(reading.replicas)} in {latency(reading.took_us)}"
+    return f"HTTP {reading.status}: {reading.detail}" if reading.status else "no response"

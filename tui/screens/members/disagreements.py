@@ -19,14 +19,9 @@ def paint_disagreements_panel(frame: Frame, scene: Scene, box: Box) -> None:
     shows the length of each period.
     """
     periods = scene.view.disagreements
-    ongoing = bool(periods) and not periods[-1].ended
+    status = ["ongoing"] if periods and not periods[-1].ended else []
     inner = paint_panel(
-        frame,
-        box,
-        "Disagreements",
-        subtitle="time to converge",
-        status=["ongoing"] * ongoing,
-        status_role="warn",
+        frame, box, "Disagreements", subtitle="time to converge", status=status, status_role="warn"
     )
     if inner.height < 1 or inner.width < 30:
         return

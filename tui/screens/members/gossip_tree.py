@@ -59,7 +59,7 @@ class _GossipTreeRow(NamedTuple):
     """The lines of the tree in front of the name."""
 
 
-_NEWS: Final = IdentityCache[MembershipChange | None](8)
+_CHANGES: Final = IdentityCache[MembershipChange | None](8)
 
 
 def latest_change(scene: Scene) -> MembershipChange | None:
@@ -83,7 +83,7 @@ def latest_change(scene: Scene) -> MembershipChange | None:
             default=None,
         )
 
-    return _NEWS.get(membership, scene.selected, find_latest_change)
+    return _CHANGES.get(membership, scene.selected, find_latest_change)
 
 
 def _membership_change_of(
@@ -100,24 +100,11 @@ def _membership_change_of(
     unaware = tuple(observer for observer in subject.late if observer not in ignored)
     # External systems don't report the age of beliefs that are older than the first poll.
     undated = engine_info(scene.view) is not None and all(b.via == "boot" for _, b in holders)
-    if (
-        undated
-        or never_responded(scene.view, name)
-        or not holders
-        or len(holders) + len(unaware) < 2
-    ):
+    has_spread = holders and len(holders) + len(unaware) >= 2
+    if undated or not has_spread or never_responded(scene.view, name):
         return None
-    return MembershipChange(
-        name, dict(sorted(holders, key=lambda item: (item[1].since, item[0]))), unaware
-    )
-
-
-def format_measured_time(scene: Scene, us: int) -> str:
-    """Format a duration. For a polled system, a duration shorter than the poll interval is shown as
-    "< interval".
-    """
-    precision = _poll_interval_us(scene)
-    return f"< {duration(precision)}" if precision and us < precision else latency(us)
+    holders.sort(key=lambda item: (item[1].since, item[0]))
+    return MembershipChange(name, dict(holders), unaware)
 
 
 def _poll_interval_us(scene: Scene) -> int:
@@ -127,44 +114,42 @@ def _poll_interval_us(scene: Scene) -> int:
 
 def paint_gossip_tree_panel(frame: Frame, scene: Scene, box: Box) -> None:
     """Draw the path along which gossip spread the latest membership change."""
-    news, gossips = latest_change(scene), has_suspect_state(scene.view)
+    change, gossips = latest_change(scene), has_suspect_state(scene.view)
     title = "Gossip tree" if gossips else "Detection order"
-    if news is None:
+    if change is None:
         event = "spread between nodes" if gossips else "been detected by several nodes"
         inner = paint_panel(frame, box, title)
         _paint_caption_if_fits(frame, inner, f"No membership change has {event} yet.")
         return
-    _, role = state_glyph(SETS[scene.glyphs], news.first.state)
-    label = node_labels(scene, 12)[news.subject]
-    status = [member_status_text(NodeId(name), news.first.state) for name in (news.subject, label)]
-    if role == "dead" and news.subject in agreement(scene.view, scene.now).isolated:
-        status = [f"{name} marked dead" for name in (news.subject, label)]  # It is still running.
-    inner = paint_panel(
-        frame,
-        box,
-        title,
-        status=status,
-        status_role=role,
-        legend=_tree_legend(scene, news),
-    )
+    _, role = state_glyph(SETS[scene.glyphs], change.first.state)
+    label = node_labels(scene, 12)[change.subject]
+    status = [
+        member_status_text(NodeId(name), change.first.state) for name in (change.subject, label)
+    ]
+    if role == "dead" and change.subject in agreement(scene.view, scene.now).isolated:
+        status = [f"{name} marked dead" for name in (change.subject, label)]  # It is still running.
+    legend = _tree_legend(scene, change)
+    inner = paint_panel(frame, box, title, status=status, status_role=role, legend=legend)
     if inner.height < 1 or inner.width < _TIME_WIDTH + 12:
         return
-    branches = _gossip_tree_rows(news)
-    rows = inner.height - bool(news.unaware)
+    branches = _gossip_tree_rows(change)
+    rows = inner.height - bool(change.unaware)
     shown = branches if len(branches) <= rows else branches[: max(0, rows - 1)]
     step = 2 if 2 * len(branches) + 1 <= rows else 1
     y = inner.y + step - 1
     labels = node_labels(scene, 8 if inner.width < 60 else 20)
     for branch in shown:
         line = Box(inner.x, y, inner.width, step)
-        _paint_tree_row(frame, scene, line, branch, labels[branch.name], news.first.since)
+        _paint_tree_row(frame, scene, line, branch, labels[branch.name], change.first.since)
         y += step
     if len(shown) < len(branches) and rows:
         frame.text(inner.x + _TIME_WIDTH + 1, y, f"… {len(branches) - len(shown)} more", "muted")
         y += 1
-    if news.unaware:
-        names = listed([NodeId(labels[name]) for name in news.unaware])
-        variants = [f"not reached: {each}" for each in (names, counted(len(news.unaware), "node"))]
+    if change.unaware:
+        names = listed([NodeId(labels[name]) for name in change.unaware])
+        variants = [
+            f"not reached: {each}" for each in (names, counted(len(change.unaware), "node"))
+        ]
         frame.text(inner.x, y, first_fitting(variants, inner.width), "warn")
         y += 1
     if engine_info(scene.view) is None:
@@ -175,18 +160,16 @@ def _paint_caption_if_fits(frame: Frame, box: Box, text: str, *, at_bottom: bool
     """Draw a caption if all of it fits."""
     lines = wrap(text, max(1, box.width))
     if len(lines) <= box.height:
-        for y, line in enumerate(lines, box.bottom - len(lines) if at_bottom else box.y):
-            frame.text(box.x, y, line, "faint")
+        frame.write_lines(box.x, box.bottom - len(lines) if at_bottom else box.y, lines, "faint")
 
 
 def _tree_legend(scene: Scene, change: MembershipChange) -> list[StyledText]:
     count = len(change.holders)
-    took = format_measured_time(
-        scene, max(b.since for b in change.holders.values()) - change.first.since
-    )
-    reached = (
-        f"{count} of {count + len(change.unaware)}" if change.unaware else f"{count} in {took}"
-    )
+    took_us = max(belief.since for belief in change.holders.values()) - change.first.since
+    interval_us = _poll_interval_us(scene)
+    took = f"< {duration(interval_us)}" if took_us < interval_us else latency(took_us)
+    total = count + len(change.unaware)
+    reached = f"{count} of {total}" if change.unaware else f"{count} in {took}"
     entries: list[StyledText] = [[("reached ", "muted"), (reached, "")]]
     if (comparison := spread_comparison(scene)) is not None:
         entries.append([("predicted ", "muted"), (latency(comparison.spread.all_us), "")])
@@ -199,13 +182,13 @@ def _gossip_tree_rows(change: MembershipChange) -> list[_GossipTreeRow]:
     roots: list[NodeId] = []
     seen: set[NodeId] = set()
     for name, belief in change.holders.items():
-        teller = change.holders.get(belief.learned_from)
+        sender = change.holders.get(belief.learned_from)
         # With equal times, two nodes can name each other, and the first one becomes the root.
         if (
-            teller is not None
+            sender is not None
             and belief.learned_from != name
-            and teller.since <= belief.since
-            and (belief.learned_from in seen or teller.learned_from != name)
+            and sender.since <= belief.since
+            and (belief.learned_from in seen or sender.learned_from != name)
         ):
             children.setdefault(belief.learned_from, []).append(name)
         else:
@@ -243,23 +226,19 @@ def _paint_tree_row(
         end = paint_badge(frame, x, box.y, label, "gossip")
     frame.hit(x, box.y, end - x, 1, Jump("node", branch.name))
     if has_suspect_state(scene.view):
-        frame.text(
-            end + 1,
-            box.y,
-            first_fitting(_learned_from_labels(branch), box.right - end - 1),
-            "muted",
-        )
+        source = first_fitting(_learned_from_labels(branch), box.right - end - 1)
+        frame.text(end + 1, box.y, source, "muted")
 
 
 def _learned_from_labels(branch: _GossipTreeRow) -> tuple[str, ...]:
     """Return labels that say how a node learned of the membership change, from longest to shortest."""
-    via, teller = branch.belief.via, branch.belief.learned_from
-    if teller in ("", branch.name):
+    via, sender = branch.belief.via, branch.belief.learned_from
+    if sender in ("", branch.name):
         if via == "timer" and branch.belief.state is MemberState.REMOVED:
             return "removal timer expired", "timer"
         return _ORIGINS.get(via, ("detected locally", "detected"))
     channel = {"pushpull": "state sync", "probe": "probe"}.get(via, "gossip")
-    return f"{channel} from {teller}", channel
+    return f"{channel} from {sender}", channel
 
 
 class GossipSpreadComparison(Struct, frozen=True):
@@ -289,15 +268,15 @@ def spread_comparison(scene: Scene) -> GossipSpreadComparison | None:
 
     Return None if there is no change or the nodes' configuration profile is unknown.
     """
-    news, config = latest_change(scene), reported_config(scene)
-    if news is None or config is None:
+    change, config = latest_change(scene), reported_config(scene)
+    if change is None or config is None:
         return None
-    start = news.first.since
-    nodes = len(news.holders) + len(news.unaware)
+    start = change.first.since
+    nodes = len(change.holders) + len(change.unaware)
     # A suspect node still receives gossip, so it is one more possible target. A dead node is not.
-    targets = nodes - 1 + (news.first.state <= MemberState.SUSPECT)
+    targets = nodes - 1 + (change.first.state <= MemberState.SUSPECT)
     spread = gossip_forecast(nodes, targets, config.membership)
     if spread is None:
         return None
-    observed = tuple(belief.since - start for belief in news.holders.values())
+    observed = tuple(belief.since - start for belief in change.holders.values())
     return GossipSpreadComparison(observed, spread, max(0, scene.now - start))

@@ -29,10 +29,15 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     box = body_box(width, height)
     if scene.view.observed.groups:
         _paint_cluster_and_groups(frame, scene, box)
-    elif width >= _SIDE_BY_SIDE_WIDTH:
-        _paint_side_by_side(frame, scene, box)
+        return frame
+    if width >= _SIDE_BY_SIDE_WIDTH:
+        matrix, rest = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
     else:
-        _paint_stacked_layout(frame, scene, box)
+        spare = box.height - FIXED_ROWS - len(scene.view.nodes)
+        rows = min(spare, max(_TREE_HEIGHT_MIN, box.height // 3))
+        matrix, rest = box.split_bottom(rows if rows >= _PANEL_HEIGHT_MIN else 0)
+    paint_matrix_panel(frame, scene, matrix)
+    _paint_latest_change(frame, scene, rest)
     return frame
 
 
@@ -59,17 +64,3 @@ def _paint_latest_change(frame: Frame, scene: Scene, box: Box) -> None:
     tree, history = box.split_bottom(box.height // 3 if box.height >= _HISTORY_FROM_HEIGHT else 0)
     paint_gossip_tree_panel(frame, scene, tree)
     paint_disagreements_panel(frame, scene, history)
-
-
-def _paint_stacked_layout(frame: Frame, scene: Scene, box: Box) -> None:
-    spare = box.height - FIXED_ROWS - len(scene.view.nodes)
-    rows = min(spare, max(_TREE_HEIGHT_MIN, box.height // 3))
-    matrix, below = box.split_bottom(rows if rows >= _PANEL_HEIGHT_MIN else 0)
-    paint_matrix_panel(frame, scene, matrix)
-    _paint_latest_change(frame, scene, below)
-
-
-def _paint_side_by_side(frame: Frame, scene: Scene, box: Box) -> None:
-    matrix, right = box.split_left(box.width - max(_SIDE_WIDTH_MIN, box.width * 9 // 25))
-    paint_matrix_panel(frame, scene, matrix)
-    _paint_latest_change(frame, scene, right)

@@ -8,12 +8,11 @@ from cluster.facts import (
     MemberChanged,
 )
 from tui.draw.frame import Frame
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, fit, muted_legend, paint_panel, paste_with_click_targets
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
-from tui.screens.messages.sequence_panel import paste_with_click_targets
 from tui.screens.messages.sequence_screen import paint_sequence_screen
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
 from tui.screens.messages.true_scale import (
@@ -53,13 +52,9 @@ from tui.view.key_operation import describe_operation
 def paint(scene: Scene, width: int, height: int) -> Frame:
     frame = Frame(width, height)
     box = body_box(width, height)
-    scene = replace(
-        scene,
-        story_selection=update_saved_traces(
-            scene.story_selection, scene.view, scene.now, scene.followed_key
-        ),
-    )
-    story = displayed_trace(scene.view, scene.now, scene.story_selection)
+    saved = update_saved_traces(scene.story_selection, scene.view, scene.now, scene.followed_key)
+    scene = replace(scene, story_selection=saved)
+    story = displayed_trace(scene.view, scene.now, saved)
     if scene.view.observed.links:
         story = None
         paint_traffic_screen(frame, scene, box)
@@ -82,12 +77,8 @@ def _trace_status_line(scene: Scene, story: Story | None) -> StatusLine | None:
     if story is None or not reflects_current_state(story, scene.view):
         return None
     # These states can begin without a fault or a membership change, at a time that isn't recorded.
-    if cluster_state(scene.view, scene.now) in (
-        "NO DATA",
-        "DATA LOSS",
-        "SPLIT BRAIN",
-        "UNAVAILABLE",
-    ):
+    undated_states = "NO DATA", "DATA LOSS", "SPLIT BRAIN", "UNAVAILABLE"
+    if cluster_state(scene.view, scene.now) in undated_states:
         return None
     if (read := find_stale_read(scene, story)) is not None:
         return StatusLine(describe_operation(read), "bad")
@@ -99,7 +90,9 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, story: Story, box: Box)
     summary = (
         [] if _trace_status_line(scene, story) else [("summary", summarize_trace(story).text, "")]
     )
-    text_rows = len(summary) + _detail_rows(scene, story, box.width) + 2
+    is_wide = box.width >= 100
+    step_rows = 3 if story.step(scene.story_selection.step) is not None else int(is_wide)
+    text_rows = len(summary) + step_rows + (2 if is_wide else 1) + 2
     box, below = box.split_bottom(text_rows if box.height - text_rows >= 8 else 0)
     content = box.inset(1, 1)
     if content.height < 2 or content.width < 20:
@@ -109,19 +102,14 @@ def _paint_time_scaled_trace(frame: Frame, scene: Scene, story: Story, box: Box)
     gossip = [item for item in nearby if is_message_drawable(picture, item)]
     lanes = Frame(content.width, content.height)
     paint_lanes(lanes, scene, story, picture, gossip)
-    paste_with_click_targets(frame, lanes, content)
+    paste_with_click_targets(frame, lanes, content.x, content.y)
     first, after = picture.shown
     status = counted(len(story.steps), "step")
     if after - first < len(story.steps):
         status = f"steps {first + 1}-{after} of {len(story.steps)}"
-    paint_panel(
-        frame,
-        box,
-        "One row per moment" if picture.is_rotated else "True time scale",
-        subtitle=trace_title(story),
-        status=[status],
-        legend=[[(note, "muted")] for note in _diagram_notes(scene, story, picture)],
-    )
+    title = "One row per moment" if picture.is_rotated else "True time scale"
+    legend = muted_legend(*_diagram_notes(scene, story, picture))
+    paint_panel(frame, box, title, subtitle=trace_title(story), status=[status], legend=legend)
     details = paint_panel(frame, below, "Details")
     lines = summary + _detail_lines(scene, story, traces, gossip, box.width)
     for y, (heading, text, role) in zip(range(details.y, details.bottom), lines, strict=False):
@@ -158,13 +146,6 @@ def _paint_no_match(frame: Frame, scene: Scene, box: Box, topic: StoryTopic) -> 
 LabelledLine = tuple[str, str, str]
 
 
-def _detail_rows(scene: Scene, story: Story, width: int) -> int:
-    """Return the number of rows that the Details panel needs."""
-    wide = width >= 100
-    chosen = 3 if story.step(scene.story_selection.step) is not None else 1 if wide else 0
-    return chosen + (2 if wide else 1)
-
-
 def _detail_lines(
     scene: Scene, story: Story, traces: TraceIndex, gossip: list[ConcurrentGossip], width: int
 ) -> list[LabelledLine]:
@@ -179,22 +160,18 @@ def _detail_lines(
         lines.append(("effect", _describe_effects(story, step), ""))
     elif width >= 100:
         lines.append(("symbols", _symbol_legend(scene, story), "muted"))
-    drawn, rest = (
-        message_counts_text(story),
-        hidden_messages_text(traces, story, {item.sent.id for item in gossip}),
-    )
+    drawn = message_counts_text(story)
+    rest = hidden_messages_text(traces, story, {item.sent.id for item in gossip}) or "none"
     if scene.story_selection.gossip:
         drawn += f"   dimmed: gossip {len(gossip)}"
     more = f"   and {counted(story.more, 'later step')}" if story.more else ""
     if width >= 100:
         lines.append(("in view", f"{drawn or 'no messages'}{more}", ""))
-        lines.append(
-            ("not drawn", f"{rest or 'none'} (other messages traced in this period)", "muted")
-        )
+        lines.append(("not drawn", f"{rest} (other messages traced in this period)", "muted"))
     else:
         more += f" and gossip {len(gossip)}" if scene.story_selection.gossip else ""
         lines.append(("in view", f"{counted(len(story.arrows), 'message')}{more}"
-                                 f"   not drawn: {rest or 'none'}", "muted"))  # fmt: skip
+                                 f"   not drawn: {rest}", "muted"))  # fmt: skip
     return lines
 
 
@@ -231,11 +208,8 @@ def describe_cause(story: Story, step: TraceStep) -> str:
     payload = step.fact.payload
     if isinstance(payload, MemberChanged) and payload.reporter not in (step.fact.node, ""):
         return f"reported by {payload.reporter} in a message that was not traced"
-    return (
-        "a client request"
-        if step.id == story.root and has_client_request(story)
-        else "a timer or an untraced message"
-    )
+    is_request = step.id == story.root and has_client_request(story)
+    return "a client request" if is_request else "a timer or an untraced message"
 
 
 def _describe_effects(story: Story, step: TraceStep) -> str:

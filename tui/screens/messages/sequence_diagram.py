@@ -18,7 +18,7 @@ from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, ink_at, ink_index
+from tui.draw.frame import Frame, Ink, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting, paint_badge
 from tui.scene import Scene
 from tui.status.state.agreement import sides
@@ -102,14 +102,6 @@ def _node_lane(
     return Lane(name, "down" if down else "doubtful", state.glyph(scene.glyphs), side)
 
 
-def drawable_row_indexes(diagram: SequenceDiagram, lanes: Sequence[Lane]) -> list[int]:
-    """Return the indexes of the sequence diagram's rows that can be drawn. A row can be drawn only
-    if both its sender and its receiver are shown.
-    """
-    names = {lane.name for lane in lanes}
-    return [i for i, row in enumerate(diagram.rows) if row.source in names and row.target in names]
-
-
 class DiagramStyle(NamedTuple):
     focus: int = 0
     """The row to keep in view."""
@@ -129,7 +121,8 @@ def paint_diagram(
     """Draw the diagram in `box`, and return the number of rows that were left out."""
     margin = TIME_COLUMNS if style.detailed else 0
     area = Box(box.x + margin, box.y, box.width - margin, box.height)
-    indexes = drawable_row_indexes(diagram, lanes)
+    names = {lane.name for lane in lanes}
+    indexes = [i for i, row in enumerate(diagram.rows) if {row.source, row.target} <= names]
     if area.width < LANE_GAP_MIN or area.height < 2 or not indexes:
         return len(diagram.rows)
     has_room = style.detailed and area.height > len(indexes) + 1
@@ -138,7 +131,7 @@ def paint_diagram(
     header = area.y + (1 if with_roles else 0)
     if with_roles:
         _paint_node_roles(frame, area, diagram, columns, gap)
-    _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, columns, gap, style)  # fmt: skip
+    _paint_lifelines(frame, area._replace(y=header, height=area.bottom - header), lanes, style)
     if style.detailed:
         frame.right(area.x - 1, header, "ms", "muted")
     placed = _visible_rows_and_heights(diagram, indexes, area.bottom - header - 1, style.focus)
@@ -200,14 +193,8 @@ def _paint_node_roles(
             frame.text(_centered_label_x(area, columns[name], len(label)), area.y, label, "muted")
 
 
-def _paint_lifelines(
-    frame: Frame,
-    area: Box,
-    lanes: Sequence[Lane],
-    columns: dict[NodeId, int],
-    gap: int,
-    style: DiagramStyle,
-) -> None:
+def _paint_lifelines(frame: Frame, area: Box, lanes: Sequence[Lane], style: DiagramStyle) -> None:
+    columns, gap = _lifeline_columns_and_gap(area, lanes, wide_edges=style.detailed)
     room = max(2, gap - 4)
     names = abbreviate_names([lane.name for lane in lanes if lane.name], room)
     for lane in lanes:
@@ -225,8 +212,8 @@ def _paint_lifelines(
                 paint_badge(frame, left, area.y, label[1:-1], "bad" if lane.state == "down" else "warn")  # fmt: skip
         if lane.name:
             frame.hit(left, area.y, len(label), 1, lane.name)
-        for y in range(area.y + 1, area.bottom):
-            frame.text(x, y, "╎" if lane.state == "down" else "│", "thread")
+        line = "╎" if lane.state == "down" else "│"
+        frame.vertical(x, area.y + 1, area.height - 1, line, ink_index(Ink("thread")))
     for before, after in pairwise(lanes):
         if before.side != after.side and before.name:
             x = (columns[before.name] + columns[after.name]) // 2

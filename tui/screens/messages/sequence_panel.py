@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.panel import Box, first_fitting, muted_legend, paint_panel, paste_with_click_targets
 from tui.scene import Scene
 from tui.screens.messages.sequence_diagram import DiagramStyle, Lane, choose_lanes, paint_diagram
 from tui.screens.messages.sequence_traffic import paint_traffic_panel
@@ -52,19 +52,10 @@ def paint_messages_panel(frame: Frame, scene: Scene, box: Box) -> None:
     lanes = choose_lanes(scene, diagram, box.width - 4)
     idle = _idle_note(scene, diagram, lanes)
     key = (box.width, box.height, lanes, played, idle, scene.glyphs, scene.motion, scene.followed_key)  # fmt: skip
-    panel = _PANELS.get(
-        diagram, key, lambda: _render(scene, story, diagram, lanes, played, idle, box)
-    )
-    paste_with_click_targets(frame, panel, box)
+    panel = _PANELS.get(diagram, key, lambda: _render(scene, story, diagram, played, box))
+    paste_with_click_targets(frame, panel, box.x, box.y)
     if not idle or box.height >= _FOOTER_MIN_HEIGHT:
         _paint_message_rates(frame, scene.view, box)
-
-
-def paste_with_click_targets(frame: Frame, picture: Frame, box: Box) -> None:
-    """Copy a picture and its click targets to the top left corner of `box`."""
-    frame.paste(picture, box.x, box.y)
-    for hit in picture.hits:
-        frame.hit(box.x + hit.x, box.y + hit.y, hit.width, hit.height, hit.target)
 
 
 def count_idle_nodes(view: ClusterView, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) -> int:
@@ -88,20 +79,14 @@ def _idle_note(scene: Scene, diagram: SequenceDiagram, lanes: tuple[Lane, ...]) 
 
 
 def _render(
-    scene: Scene,
-    story: Story,
-    diagram: SequenceDiagram,
-    lanes: tuple[Lane, ...],
-    rows_played: int,
-    idle: str,
-    box: Box,
+    scene: Scene, story: Story, diagram: SequenceDiagram, rows_played: int, box: Box
 ) -> Frame:
+    lanes = choose_lanes(scene, diagram, box.width - 4)
     panel = Frame(box.width, box.height)
     has_footer = box.height >= _FOOTER_MIN_HEIGHT
     subtitle, status = _subtitle_and_status(scene, story, box.width)
-    legend = [[(idle, "muted")]] if idle else []
-    if missing := unavailable_reason(scene.view, "messages"):
-        legend = [[(missing, "muted")]]
+    missing = unavailable_reason(scene.view, "messages")
+    legend = muted_legend(missing or _idle_note(scene, diagram, lanes))
     if (read := find_stale_read(scene, story)) and read.missed:
         cause = STALE_CAUSES[read.missed.cause][0]
         legend = [[(first_fitting((f"stale, because {cause}", cause), box.width - 6), "bad")]]

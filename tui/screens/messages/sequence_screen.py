@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, first_fitting, paint_panel
+from tui.draw.frame import Frame
+from tui.draw.panel import Box, first_fitting, muted_legend, paint_panel
 from tui.scene import Scene, clock
 from tui.screens.messages.sequence_diagram import (
     TIME_COLUMNS,
@@ -38,12 +38,10 @@ PICTURE_MIN_SIZE: Final = (170, 38)
 
 def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) -> None:
     diagram = sequence_diagram_of(story, scene.view, find_stale_read(scene, story))
-    selected = selected_row_index(diagram, scene.story_selection)
+    selection = scene.story_selection
     box, below = box.split_bottom(4 if box.height >= 20 else 3)
-    entries = story_entries(
-        TraceIndex(scene.view.trace), scene.story_selection.kept, scene.now, story
-    )
-    current = entry_id(story, scene.story_selection.kept)
+    entries = story_entries(TraceIndex(scene.view.trace), selection.kept, scene.now, story)
+    current = entry_id(story, selection.kept)
     has_list = box.width >= LIST_MIN_WIDTH and scene.takes_keys
     has_picture = box.width >= PICTURE_MIN_SIZE[0] and box.height >= PICTURE_MIN_SIZE[1]
     if has_list:
@@ -51,22 +49,14 @@ def paint_sequence_screen(frame: Frame, scene: Scene, story: Story, box: Box) ->
         _paint_trace_list(frame, scene, left, entries, current)
     if has_picture:
         box, right = box.split_left(box.width * 3 // 5)
-        look = replace(scene.story_selection, pictured=story)
-        pictured = replace(
-            scene, story_selection=look, followed_key=story.key or scene.followed_key
-        )
-        paint_ring_panel(frame, pictured, right)
+        key, pictured = story.key or scene.followed_key, replace(selection, pictured=story)
+        paint_ring_panel(frame, replace(scene, story_selection=pictured, followed_key=key), right)
     ids = [entry.id for entry in entries]
     position = ""
     if not has_list and scene.takes_keys and current in ids:
         position = f"story {ids.index(current) + 1} of {len(ids)}"
-    _paint_sequence(frame, scene, box, story, selected, position)
-    _paint_explanation(frame, scene, below, story, diagram, selected)
-
-
-def _arrow_legend(scene: Scene) -> tuple[tuple[str, str], ...]:
-    reply = "...▶" if scene.glyphs == "ascii" else "╌╌╌▶"
-    return ("───▶", "request"), (reply, "reply"), ("───✕", "never arrived")
+    _paint_sequence(frame, scene, box, story, diagram, position)
+    _paint_explanation(frame, scene, below, story, diagram)
 
 
 def _paint_trace_list(
@@ -91,10 +81,10 @@ def _paint_trace_list(
             if y < content.bottom:
                 _paint_entry(frame, content._replace(y=y, height=1), entry, entry.id == current)
             y += 1
-    legend = _arrow_legend(scene)
+    reply = "...▶" if scene.glyphs == "ascii" else "╌╌╌▶"
+    legend = "───▶ request", f"{reply} reply", "───✕ never arrived"
     if y + len(legend) < content.bottom:
-        for row, (arrow, meaning) in enumerate(legend, start=content.bottom - len(legend)):
-            frame.text(content.x, row, f"{arrow} {meaning}", "muted")
+        frame.write_lines(content.x, content.bottom - len(legend), legend, "muted")
 
 
 def _paint_entry(frame: Frame, line: Box, entry: StoryEntry, selected: bool) -> None:
@@ -111,9 +101,9 @@ def _paint_entry(frame: Frame, line: Box, entry: StoryEntry, selected: bool) -> 
 
 
 def _paint_sequence(
-    frame: Frame, scene: Scene, box: Box, story: Story, selected: int | None, position: str
+    frame: Frame, scene: Scene, box: Box, story: Story, diagram: SequenceDiagram, position: str
 ) -> None:
-    diagram = sequence_diagram_of(story, scene.view, find_stale_read(scene, story))
+    selected = selected_row_index(diagram, scene.story_selection)
     count = len(diagram.rows)
     status = counted(count, "step") if selected is None else f"step {selected + 1} of {count}"
     content = box.inset(1, 1)
@@ -127,25 +117,18 @@ def _paint_sequence(
         notes.append(f"only {scene.story_selection.only.display_text}")
     if idle := count_idle_nodes(scene.view, diagram, lanes):
         notes.append(f"{counted(idle, 'other node')} took no part")
-    legend: list[StyledText] = [[(note, "muted")] for note in notes]
+    legend = muted_legend(*notes)
     statuses = [f"{position}, {status}", status] if position else [status]
-    name = (
-        f"{story.about} across the split"
-        if is_caused_by_split(story, scene.story_selection.kept)
-        else trace_title(story)
-    )
+    is_split = is_caused_by_split(story, scene.story_selection.kept)
+    name = f"{story.about} across the split" if is_split else trace_title(story)
     subtitle = first_fitting((f"{name}, time runs down", name, "time runs down"), box.width - len(statuses[0]) - 18)  # fmt: skip
     paint_panel(frame, box, "Sequence", subtitle=subtitle, status=statuses, legend=legend)
 
 
 def _paint_explanation(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    story: Story,
-    diagram: SequenceDiagram,
-    selected: int | None,
+    frame: Frame, scene: Scene, box: Box, story: Story, diagram: SequenceDiagram
 ) -> None:
+    selected = selected_row_index(diagram, scene.story_selection)
     if selected is None:
         heading, sentences = "Summary", summary_sentences(story)
     else:
@@ -154,8 +137,7 @@ def _paint_explanation(
     border = "border" if selected is None else "accent"
     offer = ["↓ explains each step"] if selected is None and scene.takes_keys else []
     content = paint_panel(frame, box, heading, status=offer, status_role="accent", border=border)
-    for y, line in enumerate(_wrap_fitting_sentences(sentences, content), start=content.y):
-        frame.text(content.x, y, line)
+    frame.write_lines(content.x, content.y, _wrap_fitting_sentences(sentences, content))
 
 
 def _wrap_fitting_sentences(sentences: list[str], box: Box) -> list[str]:

@@ -11,6 +11,8 @@ Symbols are drawn over slopes, and slopes over lanes. A zoomed diagram clips slo
 
 from __future__ import annotations
 
+from collections import Counter
+from functools import partial
 from typing import Final
 
 from msgspec import Struct
@@ -30,10 +32,21 @@ from cluster.facts import (
 )
 from cluster.values.members import MemberState, NodeId
 from tui.draw.axis import CutTimeAxis, StepAxis, cut_time_axis
-from tui.draw.frame import DOTS_X, DOTS_Y, DotRaster, Frame, Ink, ink_index
+from tui.draw.frame import (
+    DOTS_X,
+    DOTS_Y,
+    CellXY,
+    ColourRole,
+    DotRaster,
+    Frame,
+    Ink,
+    Point,
+    ink_index,
+)
 from tui.draw.panel import fit
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.panels.parts import node_name_colour
 from tui.status.state.coverage import node_state
 from tui.status.stories.sequence import FAMILY_ROLES
 from tui.status.stories.story import ConcurrentGossip, Story, TraceStep
@@ -72,7 +85,7 @@ class StoryLayout(Struct, frozen=True):
         """Whether the diagram is rotated, so that the lanes are vertical."""
         return isinstance(self.axis, StepAxis)
 
-    def to_screen_xy(self, time_pos: int, lane_pos: int) -> tuple[int, int]:
+    def to_screen_xy(self, time_pos: int, lane_pos: int) -> CellXY:
         """Convert a position along the time axis and across the lanes to (x, y)."""
         return (lane_pos, time_pos) if self.is_rotated else (time_pos, lane_pos)
 
@@ -88,9 +101,7 @@ def rounded_step_time(step: TraceStep) -> int:
     return event_time_us(step.fact)
 
 
-def lay_out_story(
-    scene: Scene, story: Story, origin: tuple[int, int], size: tuple[int, int]
-) -> StoryLayout:
+def lay_out_story(scene: Scene, story: Story, origin: CellXY, size: tuple[int, int]) -> StoryLayout:
     """Lay out the node lanes and the time axis of a trace. `origin` is (x, y) and `size` is (width,
     height), in cells.
     """
@@ -114,7 +125,7 @@ def lay_out_story(
 
 
 def _lay_out_rotated(
-    scene: Scene, story: Story, origin: tuple[int, int], size: tuple[int, int]
+    scene: Scene, story: Story, origin: CellXY, size: tuple[int, int]
 ) -> StoryLayout:
     """Lay out the trace diagram with time running downward. If not all rows fit, the rows around
     the selected step are shown.
@@ -151,9 +162,7 @@ def _busiest_nodes(story: Story, names: list[NodeId], limit: int) -> list[NodeId
     """Return the `limit` nodes with the most steps, in the order of `names`."""
     if len(names) <= limit:
         return names
-    steps = dict.fromkeys(names, 0)
-    for step in story.steps:
-        steps[step.fact.node] += 1
+    steps = Counter(step.fact.node for step in story.steps)
     ranked = sorted(names, key=lambda name: (name != story.about, -steps[name]))[:limit]
     return [name for name in names if name in ranked]
 
@@ -174,20 +183,23 @@ def paint_lanes(
     """Draw the diagram of a trace, with one line per node and the messages between the nodes. Steps
     that are unrelated to the selected step are dimmed.
     """
-    chosen = scene.story_selection.step
-    highlighted = story.path(chosen) if chosen is not None and story.step(chosen) else None
     for name in layout.rows:
-        spoke = any(step.fact.node == name for step in story.steps)
-        _paint_lane(frame, scene, layout, name, took_part=spoke)
-    crosses = _paint_message_lines(frame, scene, story, layout, highlighted, gossip)
+        took_part = any(step.fact.node == name for step in story.steps)
+        _paint_lane(frame, scene, layout, name, took_part=took_part)
+    crosses = _paint_message_lines(frame, scene, story, layout, gossip)
     if isinstance(layout.axis, CutTimeAxis):
         _paint_axis_breaks(frame, scene, layout, layout.axis)
         _paint_axis_times(frame, layout, layout.axis)
     else:
         _paint_row_times(frame, layout.axis)
-    _paint_step_symbols(frame, scene, story, layout, highlighted)
+    _paint_step_symbols(frame, scene, story, layout)
     for x, y, role in crosses:
         frame.text(x, y, SETS[scene.glyphs].no, role, bold=True)
+
+
+def _steps_related_to_selection(scene: Scene, story: Story) -> frozenset[FactId] | None:
+    chosen = scene.story_selection.step
+    return story.path(chosen) if chosen is not None and story.step(chosen) else None
 
 
 def _paint_row_times(frame: Frame, axis: StepAxis) -> None:
@@ -219,10 +231,6 @@ def _paint_axis_times(frame: Frame, layout: StoryLayout, axis: CutTimeAxis) -> N
         frame.right(last.right, y, text, "muted")
 
 
-def _node_name_colour(scene: Scene, name: NodeId) -> str:
-    return "selection" if name == scene.selected else "title"
-
-
 def _paint_lane(
     frame: Frame, scene: Scene, layout: StoryLayout, name: NodeId, *, took_part: bool
 ) -> None:
@@ -232,23 +240,22 @@ def _paint_lane(
     known = name in scene.view.nodes and not took_part
     state = node_state(scene.view, name, scene.now) if known else None
     glyphs = SETS[scene.glyphs]
-    away = state is not None and state.word in ("dead", "removed", "gone", "left")
+    is_down = state is not None and state.word in ("dead", "removed", "gone", "left")
     if layout.is_rotated:
         x = layout.rows[name]
-        end = frame.text(x, layout.top - 1, fit(name, LANE_LEAST - 4), _node_name_colour(scene, name),
+        end = frame.text(x, layout.top - 1, fit(name, LANE_LEAST - 4), node_name_colour(scene, name),
                          bold=True)  # fmt: skip
         if state is not None and not state.healthy:
             frame.text(end + 1, layout.top - 1, state.glyph(scene.glyphs), state.role, bold=True)
-        mark = "|" if scene.glyphs == "ascii" else "┆" if away else "│"
-        for y in range(layout.top, layout.bottom + 1):
-            frame.text(x, y, mark, "rule")
+        mark = "|" if scene.glyphs == "ascii" else "┆" if is_down else "│"
+        frame.vertical(x, layout.top, layout.bottom - layout.top + 1, mark, ink_index(Ink("rule")))
         frame.hit(x, layout.top - 1, LANE_LEAST - 2, 1, name)
         return
     y = layout.rows[name]
-    frame.text(1, y, fit(name, 4), _node_name_colour(scene, name), bold=True)
+    frame.text(1, y, fit(name, 4), node_name_colour(scene, name), bold=True)
     if state is not None and not state.healthy:
         frame.text(6, y, state.glyph(scene.glyphs), state.role, bold=True)
-    line = f"{glyphs.cut} " if away else glyphs.line
+    line = f"{glyphs.cut} " if is_down else glyphs.line
     left = layout.axis.column(layout.axis.start_us) - 1
     width = frame.width - 1 - left
     frame.text(left, y, (line * width)[: max(0, width)], "rule")
@@ -267,6 +274,7 @@ def _paint_axis_breaks(frame: Frame, scene: Scene, layout: StoryLayout, axis: Cu
             frame.text(cut.left + 1, y, " " * (cut.right - cut.left - 1))
 
 
+_LineStyle = tuple[ColourRole, ColourRole, int, float]
 Crosses = list[tuple[int, int, str]]
 """The column, row and role of the cross of each lost message."""
 
@@ -282,23 +290,17 @@ class MessageLine(Struct, frozen=True):
 
 
 def _paint_message_lines(
-    frame: Frame,
-    scene: Scene,
-    story: Story,
-    layout: StoryLayout,
-    highlighted: frozenset[FactId] | None,
-    gossip: list[ConcurrentGossip],
+    frame: Frame, scene: Scene, story: Story, layout: StoryLayout, gossip: list[ConcurrentGossip]
 ) -> Crosses:
     """Draw the messages, and return the positions of the crosses for lost messages."""
     dots = DotRaster(frame.width, layout.bottom - layout.top + 1)
     crosses: Crosses = []
-    median_length = _median_line_length(story, layout)
+    highlighted = _steps_related_to_selection(scene, story)
+    paint_line = partial(_paint_message_line, dots, layout, _median_line_length(story, layout))
     for item in gossip:
         slope = MessageLine(item.sent.node, item.to, event_time_us(item.sent),
                   None if item.received is None else event_time_us(item.received), item.lost)  # fmt: skip
-        crosses += _paint_message_line(
-            dots, layout, slope, median_length, ("faint", "faint", 0, 2.0)
-        )
+        crosses += paint_line(slope, ("faint", "faint", 0, 2.0))
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is None:
@@ -309,11 +311,9 @@ def _paint_message_lines(
         role = "bad" if arrow.lost else FAMILY_ROLES[message_family_of(arrow.kind)]
         rank = (3 if is_highlighted else 1) + (1 if arrow.lost else 0)
         pen = (role if is_highlighted else "rule", "bad" if is_highlighted else "faint", rank, 1.0)
-        crosses += _paint_message_line(dots, layout, slope, median_length, pen)
+        crosses += paint_line(slope, pen)
     for slope in (*untraced_message_lines(story), *replication_lines(story)):
-        crosses += _paint_message_line(
-            dots, layout, slope, median_length, ("muted", "faint", 0, 3.0)
-        )
+        crosses += paint_line(slope, ("muted", "faint", 0, 3.0))
     dots.copy_to_frame(frame, 0, layout.top, scene.glyphs)
     return [cross for cross in crosses if 0 <= cross[0] < frame.width]
 
@@ -361,11 +361,7 @@ def is_message_drawable(layout: StoryLayout, message: ConcurrentGossip) -> bool:
 
 
 def _paint_message_line(
-    dots: DotRaster,
-    layout: StoryLayout,
-    slope: MessageLine,
-    median_length: int,
-    style: tuple[str, str, int, float],
+    dots: DotRaster, layout: StoryLayout, median_length: int, slope: MessageLine, style: _LineStyle
 ) -> Crosses:
     """Draw one message. `style` contains the line's colour role, the colour role of the cross for a
     lost message, the drawing priority and the dot spacing.
@@ -389,7 +385,7 @@ def _paint_message_line(
                      for along, part in zip((along0, along1), span, strict=True))  # fmt: skip
     start, end = (_cell_centre(layout, *item) for item in ends)
     if slope.received is None:
-        start, end = start, _lost_message_end(start, end, rotated=layout.is_rotated)
+        end = _lost_message_end(start, end, rotated=layout.is_rotated)
         every = max(3.0, every)
     dots.line(start, end, ink_index(Ink(role)), rank=rank, spacing=every)
     if not slope.lost:
@@ -412,7 +408,7 @@ def _visible_fraction_range(layout: StoryLayout, slope: MessageLine) -> tuple[fl
     return max(0.0, (since - slope.sent) / took), min(1.0, (until - slope.sent) / took)
 
 
-def _cell_centre(layout: StoryLayout, time_pos: float, lane_pos: float) -> tuple[float, float]:
+def _cell_centre(layout: StoryLayout, time_pos: float, lane_pos: float) -> Point:
     """Return the centre of a cell, in dots."""
     x, y = (lane_pos, time_pos) if layout.is_rotated else (time_pos, lane_pos)
     return x * DOTS_X + 1.0, (y - layout.top) * DOTS_Y + 1.5
@@ -426,18 +422,14 @@ def _median_line_length(story: Story, layout: StoryLayout) -> int:
     for arrow in story.arrows:
         sent, arrival = story.step(arrow.sent), story.step(arrow.received)
         if sent is not None and arrival is not None:
-            span = layout.axis.column(rounded_step_time(arrival)) - layout.axis.column(
-                rounded_step_time(sent)
-            )
-            lengths.append(span)
+            start, end = (layout.axis.column(rounded_step_time(step)) for step in (sent, arrival))
+            lengths.append(end - start)
     lengths.sort()
     least, most = (1, 3) if layout.is_rotated else (3, 24)
     return max(least, min(most, lengths[len(lengths) // 2])) if lengths else most // 2
 
 
-def _lost_message_end(
-    start: tuple[float, float], end: tuple[float, float], *, rotated: bool
-) -> tuple[float, float]:
+def _lost_message_end(start: Point, end: Point, *, rotated: bool) -> Point:
     """Return the point at which the line of a lost message ends. The line stops just short of the
     receiving node.
     """
@@ -476,17 +468,11 @@ def step_symbol_style(scene: Scene, step: TraceStep) -> tuple[str, str, int]:
             return glyphs.left, "muted", 3
 
 
-def _paint_step_symbols(
-    frame: Frame,
-    scene: Scene,
-    story: Story,
-    layout: StoryLayout,
-    highlighted: frozenset[FactId] | None,
-) -> None:
+def _paint_step_symbols(frame: Frame, scene: Scene, story: Story, layout: StoryLayout) -> None:
     """Draw a symbol for each step, with a label where one fits. If steps share a cell, only the
     most important step is drawn.
     """
-    chosen = scene.story_selection.step
+    chosen, highlighted = scene.story_selection.step, _steps_related_to_selection(scene, story)
     cells: dict[tuple[int, int], list[TraceStep]] = {}
     for step in layout.steps:
         across = layout.rows.get(step.fact.node)

@@ -80,32 +80,18 @@ def _format_latency_tick(ms: float) -> str:
     return f"{ms * 1_000:g} µs" if ms < 0.1 else f"{ms:g} ms"
 
 
-def _format_latency_ms(ms: float) -> str:
-    return latency(round(ms * 1_000))
-
-
 def _format_latest_values(lines: Sequence[PlotLine]) -> str:
     return ", ".join(f"{line.word} {line.figure}" for line in lines if line.figure)
 
 
 def _latency_chart(scene: Scene, title: str, curves: list[Curve], window: _TimeRange) -> PlotPane:
-    window = window.trimmed(curves)
-    lines = window.lines(curves, _format_latency_ms)
+    chart = _linear_chart(title, "", curves, lambda ms: latency(round(ms * 1_000)), window)
     rates = (node.samples[-1].rates for node in scene.view.nodes.values() if node.samples)
     unreported = any(each.puts and not each.put_times for each in rates)
-    return PlotPane(
-        title=title,
-        subtitle="",
-        brief=_format_latest_values(lines),
-        shortest=_format_latest_values(lines[:1]),
-        lines=lines,
-        axis=logarithmic_axis(value for line in lines for value in line.values),
-        number=_format_latency_tick,
-        end=window.end,
-        span_us=window.span_us,
-        empty=unavailable_reason(scene.view, "latencies")
-        or ("These nodes don't report latency histograms." if unreported else NO_REQUESTS),
-    )
+    reason = "These nodes don't report latency histograms." if unreported else NO_REQUESTS
+    empty = unavailable_reason(scene.view, "latencies") or reason
+    axis = logarithmic_axis(value for line in chart.lines for value in line.values)
+    return replace(chart, axis=axis, number=_format_latency_tick, empty=empty)
 
 
 def _combined_latency_chart(scene: Scene, columns: int, plot_index: int) -> PlotPane:
@@ -113,11 +99,8 @@ def _combined_latency_chart(scene: Scene, columns: int, plot_index: int) -> Plot
     writes = metrics.latency_curves(scene.view, scene.now, window.slots, "put", plot_index)
     reads = metrics.latency_curves(scene.view, scene.now, window.slots, "get", plot_index)[:1]
     curves = [*writes, *(Curve("reads", curve.values, "owner2") for curve in reads)]
-    return replace(
-        _latency_chart(scene, "Latency", curves, window),
-        subtitle="writes, and p99 of reads",
-        has_lanes=True,
-    )
+    chart = _latency_chart(scene, "Latency", curves, window)
+    return replace(chart, subtitle="writes, and p99 of reads", has_lanes=True)
 
 
 def write_and_read_latency_charts(scene: Scene, columns: int) -> list[PlotPane]:

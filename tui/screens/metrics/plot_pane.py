@@ -20,13 +20,13 @@ from functools import lru_cache
 from importlib import import_module
 from importlib.util import find_spec
 from math import ceil
-from typing import Final, Literal, NamedTuple, Protocol, cast
+from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
 
 from tui.draw.axis import ValueAxis
 from tui.draw.frame import DotRaster, Frame, ink_at
-from tui.draw.panel import Box, fit, paint_panel
+from tui.draw.panel import Box, fit, muted_legend, paint_panel
 from tui.draw.sparkline import vertical_bar_glyphs
 from tui.glyphs import SETS, Glyphs, GlyphSet
 from tui.scene import Scene, clock
@@ -64,41 +64,6 @@ class CurveSegment(NamedTuple):
     curve: int
 
 
-class _Signal(Protocol):
-    def lines(self, active: bool = True) -> _Signal: ...
-    def fillx(self, active: bool = True) -> _Signal: ...
-
-
-class _Ruler(Protocol):
-    def ticks(self, positions: list[float]) -> _Ruler: ...
-    def lim(self, lower: float, upper: float) -> _Ruler: ...
-
-
-class _Figure(Protocol):
-    def clear(self) -> object: ...
-    def theme(self, name: str) -> object: ...
-    def plot_size(self, width: int, height: int) -> object: ...
-    def axes(self, active: bool) -> object: ...
-    def ruler(self, axis: int, side: int) -> _Ruler: ...
-    def signal(self, xs: list[float], ys: list[float], *, marker: object) -> _Signal: ...
-    def draw(self, signal: _Signal) -> object: ...
-    def build(self) -> object: ...
-
-
-class _Terminal(Protocol):
-    def limit(self, width: bool, height: bool) -> object: ...
-
-
-class _Plotext(Protocol):
-    """The part of plotext that this module uses. The library has no type annotations."""
-
-    figure: _Figure
-    terminal: _Terminal
-
-    def pixel(self, foreground: int) -> object: ...
-    def marker(self, symbol: str, pixel: object) -> object: ...
-
-
 def curve_marker(curve_index: int, glyphs: GlyphSet) -> str:
     """Return the ASCII marker of a curve, or an empty string for other glyph sets."""
     marks = _MARKERS[glyphs]
@@ -129,7 +94,7 @@ def curve_texts(
         return ()
     if find_spec("plotext") is None:  # Its native library doesn't run in a browser.
         return rasterize_curves(width, height, top, curves, kind, glyphs)
-    library = cast("_Plotext", import_module("plotext"))
+    library = import_module("plotext")
     figure = library.figure
     figure.clear()
     figure.theme("colorless")
@@ -148,8 +113,7 @@ def curve_texts(
             ys = [min(max(value, 0.0), top) for _, value in points]
             signal = figure.signal(xs, ys, marker=marker)
             figure.draw(signal.lines() if kind == "line" else signal.fillx())
-    text = str(figure.build())
-    return _parse_plotext_output(text, width, height)
+    return _parse_plotext_output(str(figure.build()), width, height)
 
 
 def rasterize_curves(
@@ -191,17 +155,13 @@ Run = list[tuple[int, float]]
 
 def _split_at_gaps(values: Values) -> list[Run]:
     """Split a curve where samples are missing."""
-    runs: list[Run] = []
-    fresh = True
+    runs: list[Run] = [[]]
     for column, value in enumerate(values):
         if value is None:
-            fresh = True
-            continue
-        if fresh:
             runs.append([])
-            fresh = False
-        runs[-1].append((column, value))
-    return runs
+        else:
+            runs[-1].append((column, value))
+    return [run for run in runs if run]
 
 
 def _simplify_flat_segments(run: Run) -> Run:
@@ -308,30 +268,24 @@ def _curve_rows(box: Box) -> int:
 def paint_pane(frame: Frame, scene: Scene, pane: PlotPane, box: Box) -> None:
     """Draw a chart. A box that is too small for the curves shows only the panel."""
     note = pane.note or (_LANES_NOTE if _fits_lanes(pane, _curve_rows(box)) else "")
+    status = (pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest)
     inner = paint_panel(
-        frame,
-        box,
-        pane.title,
-        subtitle=pane.subtitle,
-        status=(pane.shortest or pane.brief,) if box.width < 90 else (pane.brief, pane.shortest),
-        legend=[[(note, "muted")]] if note else (),
+        frame, box, pane.title, subtitle=pane.subtitle, status=status, legend=muted_legend(note)
     )
     if inner.width < LEAST[0] or inner.height < LEAST[1]:
         return
     if not pane.has_values:
-        for row, line in enumerate(wrap(pane.empty, inner.width)[: inner.height]):
-            frame.text(inner.x, inner.y + row, line, "muted")
+        frame.write_lines(inner.x, inner.y, wrap(pane.empty, inner.width)[: inner.height], "muted")
         return
-    across, rows = plot_area_width(box.width), _curve_rows(box)
-    x, y = inner.x + LEFT, inner.y
-    _paint_axes(frame, scene, pane, (x, y), (across, rows))
-    if _fits_lanes(pane, rows):
-        _paint_lanes(frame, scene, pane, Box(x, y, across, rows), inner.right + 1)
+    area = Box(inner.x + LEFT, inner.y, plot_area_width(box.width), _curve_rows(box))
+    _paint_axes(frame, scene, pane, area)
+    if _fits_lanes(pane, area.height):
+        _paint_lanes(frame, scene, pane, area, inner.right + 1)
         return
     for row, column, text, curve in render_pane_curves(pane, scene.glyphs, box):
-        frame.text(x + column, y + row, text, pane.lines[curve].role)
-    _paint_end_labels(frame, scene, pane, (x + across + 1, y), rows, inner.right + 1)
-    _paint_captions(frame, pane, Box(x, y, across, rows))
+        frame.text(area.x + column, area.y + row, text, pane.lines[curve].role)
+    _paint_end_labels(frame, scene, pane, area, inner.right + 1)
+    _paint_captions(frame, pane, area)
 
 
 def _fits_lanes(pane: PlotPane, rows: int) -> bool:
@@ -366,7 +320,7 @@ def _paint_lanes(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: i
                     highest = min(highest, base - up)
         peak = pane.number(float(f"{top:.2g}") if pane.axis.decades else top)
         frame.right(area.x - 1, highest, fit(peak.replace(".0 ", " "), LEFT), line.role)
-        _paint_label(frame, (area.right + 1, base), line.word, line, right)
+        _paint_label(frame, area.right + 1, base, line.word, line, right)
 
 
 def _paint_captions(frame: Frame, pane: PlotPane, area: Box) -> None:
@@ -394,14 +348,11 @@ def render_pane_curves(pane: PlotPane, glyphs: GlyphSet, box: Box) -> tuple[Curv
     )
 
 
-def _paint_axes(
-    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], size: tuple[int, int]
-) -> None:
+def _paint_axes(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
     """Draw the axes, their ticks and the timeline marks."""
     glyphs = SETS[scene.glyphs]
-    (x, y), (across, rows) = origin, size
-    for row in range(rows):
-        frame.text(x - 1, y + row, glyphs.upright, "border")
+    x, y, across, rows = area
+    frame.write_lines(x - 1, y, [glyphs.upright] * rows, "border")
     taken: set[int] = set()
     for tick in () if _fits_lanes(pane, rows) else reversed(pane.axis.ticks):
         row = plot_row_for_fraction(pane.axis.height(tick), rows)
@@ -409,28 +360,24 @@ def _paint_axes(
             taken.add(row)
             frame.right(x - 1, y + row, pane.number(tick).replace(".0 ", " "), "muted")
     frame.text(x - 1, y + rows, glyphs.line * (across + 1), "border")
-    _paint_time_labels(frame, scene, pane, (x, y + rows + 1), across)
+    _paint_time_labels(frame, scene, pane, area)
     latest: dict[int, list[TimelineMark]] = {}
     for mark in scene.view.marks:
         back = pane.end - mark.at
         if 0 <= back < pane.span_us and mark.at <= scene.now:
             latest.setdefault(across - 1 - back * across // pane.span_us, []).append(mark)
     for column, marks in latest.items():
-        _paint_marks(frame, glyphs, marks, (x + column, y), rows)
+        _paint_marks(frame, glyphs, marks, Box(x + column, y, 1, rows))
 
 
-def _paint_marks(
-    frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], origin: tuple[int, int], rows: int
-) -> None:
+def _paint_marks(frame: Frame, glyphs: Glyphs, marks: list[TimelineMark], column: Box) -> None:
     """Draw the event markers for one column of a chart. The last event gets a symbol on the time
     axis. The last fault or repair gets a vertical line.
     """
-    x, y = origin
     upright = [mark for mark in marks if mark.kind in ("fault", "heal")]
     if upright:
         role = "dead" if upright[-1].kind == "fault" else "good"
-        for row in range(rows):
-            frame.text(x, y + row, glyphs.upright, role)
+        frame.write_lines(column.x, column.y, [glyphs.upright] * column.height, role)
     glyph, role = {
         "fault": (glyphs.dead, "dead"),
         "heal": (glyphs.joining, "good"),
@@ -438,60 +385,40 @@ def _paint_marks(
         "dead": (glyphs.dead, "dead"),
         "back": (glyphs.alive, "alive"),
     }[marks[-1].kind]
-    frame.text(x, y + rows, glyph, role, bold=True)
+    frame.text(column.x, column.bottom, glyph, role, bold=True)
 
 
-def _paint_time_labels(
-    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], plot_width: int
-) -> None:
-    x, y = origin
+def _paint_time_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box) -> None:
+    x, y = area.x, area.bottom + 1
     first = clock(scene, pane.end - pane.span_us, 0)
     last = clock(scene, min(pane.end, scene.now), 0)
     frame.text(x, y, first, "faint")
-    if plot_width >= 2 * len(first) + 2:
-        frame.right(x + plot_width, y, last, "faint")
+    if area.width >= 2 * len(first) + 2:
+        frame.right(x + area.width, y, last, "faint")
     middle = clock(scene, pane.end - pane.span_us // 2, 0)
-    if plot_width >= 3 * len(first) + 6:
-        frame.text(x + plot_width // 2 - len(middle) // 2, y, middle, "faint")
+    if area.width >= 3 * len(first) + 6:
+        frame.text(x + area.width // 2 - len(middle) // 2, y, middle, "faint")
 
 
-def _paint_end_labels(
-    frame: Frame, scene: Scene, pane: PlotPane, origin: tuple[int, int], rows: int, right: int
-) -> None:
+def _paint_end_labels(frame: Frame, scene: Scene, pane: PlotPane, area: Box, right: int) -> None:
     """Label the end of each curve with its name and last value, moving labels apart where they
     collide.
     """
-    x, y = origin
     wanted: list[tuple[int, int]] = []
     for number, line in enumerate(pane.lines):
         known = [value for value in line.values if value is not None]
         if known:
-            wanted.append((plot_row_for_fraction(pane.axis.height(known[-1]), rows), number))
-    for row, number in _assign_label_rows(sorted(wanted), rows):
+            wanted.append((plot_row_for_fraction(pane.axis.height(known[-1]), area.height), number))
+    row = -1
+    for index, (wanted_row, number) in enumerate(sorted(wanted)[: area.height]):
+        row = max(row + 1, min(wanted_row, area.height - (len(wanted) - index)))
         line = pane.lines[number]
         letter = curve_marker(number, scene.glyphs)
         text = f"{letter} {line.word}" if letter else line.word
-        _paint_label(frame, (x, y + row), text, line, right)
+        _paint_label(frame, area.right + 1, area.y + row, text, line, right)
 
 
-def _paint_label(
-    frame: Frame, position: tuple[int, int], text: str, line: PlotLine, right: int
-) -> None:
-    x, y = position
+def _paint_label(frame: Frame, x: int, y: int, text: str, line: PlotLine, right: int) -> None:
     end = frame.text(x, y, fit(text, right - x), line.role, bold=True)
     if right - end - 1 >= len(line.figure):
         frame.text(end + 1, y, line.figure, "")
-
-
-def _assign_label_rows(wanted_rows: list[tuple[int, int]], rows: int) -> list[tuple[int, int]]:
-    """Assign distinct rows to labels from the top down, dropping those for which no row remains."""
-    placed: list[tuple[int, int]] = []
-    free = 0
-    for index, (row, number) in enumerate(wanted_rows):
-        left = len(wanted_rows) - index
-        row = max(free, min(row, rows - left))
-        if row >= rows:
-            break
-        placed.append((row, number))
-        free = row + 1
-    return placed

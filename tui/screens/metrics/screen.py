@@ -208,8 +208,7 @@ def _paint_sidebar(frame: Frame, scene: Scene, box: Box, chart_width: int) -> No
 def _paint_entry(frame: Frame, scene: Scene, chart: PlotPane, box: Box, *, selected: bool) -> None:
     x = _paint_name(frame, scene, box.x, box.y, chart.title, selected=selected)
     if not chart.has_values:
-        for y, line in enumerate(wrap(chart.empty, box.width)[: box.height - 1], box.y + 1):
-            frame.text(box.x, y, line, "muted")
+        frame.write_lines(box.x, box.y + 1, wrap(chart.empty, box.width)[: box.height - 1], "muted")
         return
     frame.right(box.right, box.y, _chart_summary_text(chart, box.right - x - 2))
     rows = box.height - 2

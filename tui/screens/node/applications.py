@@ -13,7 +13,7 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.chrome.painter import paint_chrome
 from tui.screens.node.screen import subject
 from tui.screens.panels.parts import MAILBOX_LONG
-from tui.screens.panels.wrapping import wrap
+from tui.screens.panels.wrapping import wrap, wrap_items
 from tui.status.details.applications import (
     TreeLine,
     find_application,
@@ -60,30 +60,15 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         rows = [[item] for item in running]
         library_lines = wrap(libraries, side.width - 4, max_lines=8, placeholder=" …")
     else:
-        rows = _wrap_into_rows(running, width - 4)
+        rows = wrap_items(running, lambda application: len(application.name) + 2, width - 4, gap=2)
         library_lines = wrap(libraries, max(4, width - 4), max_lines=1, placeholder=" …")
         side, tree = box.split_top(min(len(rows), _LIST_ROWS_MAX) + 2 + 3 * len(library_lines))
     listing, below = side.split_bottom(len(library_lines) + 2 if library_lines else 0)
     _paint_application_list(frame, scene, listing, rows, selected)
     inner = paint_panel(frame, below, "Libraries")
-    for y, line in enumerate(library_lines[: inner.height], inner.y):
-        frame.text(inner.x, y, line, "faint")
+    frame.write_lines(inner.x, inner.y, library_lines[: inner.height], "faint")
     _paint_supervision_tree(frame, scene, tree, node, selected)
     return frame
-
-
-def _wrap_into_rows(
-    applications: list[RunningApplication], width: int
-) -> list[list[RunningApplication]]:
-    rows: list[list[RunningApplication]] = []
-    room = 0
-    for application in applications:
-        if len(application.name) + 2 > room:
-            rows.append([])
-            room = width
-        rows[-1].append(application)
-        room -= len(application.name) + 4
-    return rows
 
 
 def _paint_application_list(
@@ -108,12 +93,8 @@ def _paint_application_list(
             if is_selected:
                 frame.text(x, y, SETS[scene.glyphs].here, "selection", bold=True)
             frame.hit(x + 2, y, len(label), 1, APPLICATION + application.name)
-            x = (
-                frame.text(
-                    x + 2, y, label, "selection" if is_selected else "title", bold=is_selected
-                )
-                + 2
-            )
+            role = "selection" if is_selected else "title"
+            x = frame.text(x + 2, y, label, role, bold=is_selected) + 2
 
 
 def _paint_supervision_tree(

@@ -50,11 +50,8 @@ def paint_fields(frame: Frame, box: Box, fields: Sequence[Field]) -> None:
     column = max((text_width(field.label) + 2 for field in fields if field.label), default=0)
     for y, field in enumerate(fields[: box.height], box.y):
         frame.text(box.x, y, fit(field.label, box.width), "muted")
-        offset = (
-            max(min(column, box.width - text_width(field.value)), text_width(field.label) + 1)
-            if column
-            else 0
-        )
+        aligned = min(column, box.width - text_width(field.value))
+        offset = max(aligned, text_width(field.label) + 1) if column else 0
         if offset < box.width:
             frame.text(box.x + offset, y, fit(field.value, box.width - offset), field.role)
 

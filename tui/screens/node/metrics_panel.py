@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
 from cluster.values.snapshot import ReportedFigure
-from tui.draw.frame import Frame
+from tui.draw.frame import ColourRole, Frame
 from tui.draw.panel import Box, paint_panel
 from tui.draw.sparkline import paint_spark, spark
 from tui.draw.stretch import history_buckets, stretched
@@ -57,11 +57,9 @@ def reported_metrics(scene: Scene, node: NodeView) -> list[Metric]:
     known = _METRICS if engine_info(scene.view) is None else _EXTERNAL_METRICS
     metrics = [metric for metric in known if reports(scene.view, metric.figure)]
     if node.telling is None and node.samples and not any(map(node_detail.memory_mb, node.samples)):
-        return [
-            m
-            for m in metrics
-            if m.figure not in _MACHINE_FIGURES or any(map(m.value, node.samples))
-        ]
+        machine = (m for m in metrics if m.figure in _MACHINE_FIGURES)
+        unused = [m for m in machine if not any(map(m.value, node.samples))]
+        return [m for m in metrics if m not in unused]
     return metrics
 
 
@@ -79,11 +77,8 @@ def paint_metrics_panel(
     samples = node.samples
     first_at, interval_us = (samples[0].at, samples[-1].interval_us) if samples else (scene.now, 0)
     slots = history_buckets(first_at, scene.now, columns, interval_us)
-    span = (
-        [f"last {max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))} s"]
-        if samples
-        else ["no samples"]
-    )
+    seconds = max(1, round(min(slots.span_us, scene.now - first_at) / 1e6))
+    span = [f"last {seconds} s" if samples else "no samples"]
     inner = paint_panel(frame, box, "Metrics", tab="plots", status=span)
     if columns < 1:
         return
@@ -111,7 +106,7 @@ def _current_metric_value(scene: Scene, node: NodeView, metric: Metric) -> float
     return node_detail.metric_trend(node, scene.now, metric.value).now
 
 
-def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: str) -> None:
+def _paint_chart(frame: Frame, scene: Scene, box: Box, series: Series, role: ColourRole) -> None:
     top = max_across_series([series], 1.0)
     if box.height == 1:
         paint_spark(frame, (box.x, box.y), spark(series, top, scene.glyphs), role, scene.glyphs)

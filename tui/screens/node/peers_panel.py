@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.members import MemberState
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -40,10 +40,9 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
         frame.text(inner.x, inner.y, "This node has no peers.", "faint")
         return
     wide = inner.width >= _WIDE
-    has_heard = reports(scene.view, "heard") and not has_estimated_round_trips(node)
-    has_trips = (
-        has_estimated_round_trips(node) or reports(scene.view, "round trips") or has_heard
-    ) and (wide or not has_heard)
+    is_estimated = has_estimated_round_trips(node)
+    has_heard = reports(scene.view, "heard") and not is_estimated
+    has_trips = wide if has_heard else is_estimated or reports(scene.view, "round trips")
     name_width = min(20, inner.width - 45) if wide else 4 if has_trips else 6
     state_x = inner.x + name_width + 1
     back_x = inner.right - (11 if wide else 7)
@@ -55,7 +54,7 @@ def paint_peers_panel(frame: Frame, scene: Scene, box: Box, node: NodeView) -> N
     if has_heard:
         frame.right(heard_right, inner.y, "heard", "muted")
     if has_trips:
-        heading = "estimated round trip" if has_estimated_round_trips(node) else "round trip"
+        heading = "estimated round trip" if is_estimated else "round trip"
         frame.right(trip_right, inner.y, heading if wide else "RTT", "muted")
     if len(peers) >= inner.height:
         peers.sort(key=lambda peer: _is_alive(node, peer))
@@ -89,7 +88,7 @@ def _is_alive(observer: NodeView, peer: NodeView) -> bool:
     return belief is not None and belief.state is MemberState.ALIVE
 
 
-def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[str, str]:
+def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> StyledSpan:
     glyphs, belief = SETS[scene.glyphs], observer.beliefs.get(peer.name)
     if belief is None:
         return f"{glyphs.joining} unknown", "joining"
@@ -99,7 +98,7 @@ def _peer_state_cell(scene: Scene, observer: NodeView, peer: NodeView) -> tuple[
 
 def _round_trip(
     scene: Scene, node: NodeView, peer: NodeView, traffic: LinkTraffic | None, *, wide: bool
-) -> tuple[str, str]:
+) -> StyledSpan:
     if traffic is not None and traffic.lost * 2 > traffic.sent:
         return f"{traffic.lost} lost", "bad"
     if _is_alive(node, peer):

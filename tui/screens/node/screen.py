@@ -30,6 +30,7 @@ from tui.screens.node.peers_panel import paint_peers_panel
 from tui.screens.node.processes_panel import PROCESSES_HEIGHT_MIN, paint_processes_panel
 from tui.screens.observed.ranges import paint_node_rings_panel
 from tui.screens.panels.event_list import paint_rows, user_injects_faults
+from tui.screens.panels.wrapping import wrap_items
 from tui.status.details.node_detail import node_sentence
 from tui.status.state.agreement import is_live
 from tui.status.state.system import engine_info, reports
@@ -52,8 +53,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     # A node that has never responded doesn't know which system it belongs to.
     node = replace(scene.view.nodes[name], telling=engine_info(scene.view))
     paint_chrome(frame, scene, "node", name, node_sentence(scene.view, name, scene.now))
-    summary = data_summary(scene, node) if width < _WIDE else []
-    box = _paint_identity(frame, scene, box, node, summary)
+    box = _paint_identity(frame, scene, box, node)
     if node.processes:
         box, processes = box.split_bottom(
             max(PROCESSES_HEIGHT_MIN - 2 * (width < _WIDE), box.height // 3)
@@ -91,11 +91,8 @@ def _paint_wide_layout(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
         events = _paint_more_details(frame, events, engine_fields(node)[count:])
     events = _paint_ring_shares(frame, scene, events, node)
     _paint_events(frame, scene, events, node)
-    panels = [
-        (title, fields)
-        for title, fields in (("Details", details), ("Data", data), ("Failure detector", settings))
-        if fields
-    ]
+    sections = {"Details": details, "Data": data, "Failure detector": settings}
+    panels = [(title, fields) for title, fields in sections.items() if fields]
     needed = sum(len(fields) + 2 for _, fields in panels)
     spare = max(0, right.height - needed - peer_rows) // (len(panels) + 1)
     peers, right = right.split_top(
@@ -139,15 +136,15 @@ def _paint_ring_shares(frame: Frame, scene: Scene, box: Box, node: NodeView) -> 
     return rest
 
 
-def _paint_identity(
-    frame: Frame, scene: Scene, box: Box, node: NodeView, summary: list[Field]
-) -> Box:
+def _paint_identity(frame: Frame, scene: Scene, box: Box, node: NodeView) -> Box:
     """Draw the panel with the node's addresses, and return the area below it."""
-    width = box.width - 4
-    lines = [
-        *_pack_fields_into_lines(_addresses(node), width),
-        *_pack_fields_into_lines(summary, width)[:2],
-    ]
+
+    def field_width(field: Field) -> int:
+        return len(field.label) + 1 + text_width(field.value)
+
+    lines = wrap_items(_addresses(node), field_width, box.width - 4, gap=3)
+    if box.width < _WIDE:
+        lines += wrap_items(data_summary(scene, node), field_width, box.width - 4, gap=3)[:2]
     panel, below = box.split_top(len(lines) + 2)
     details = _uptime_and_health_labels(scene, node)
     address = "HTTP address" if node.telling is None else "address"
@@ -168,20 +165,6 @@ def _paint_identity(
     return below
 
 
-def _pack_fields_into_lines(fields: list[Field], width: int) -> list[list[Field]]:
-    """Distribute fields over as few lines as possible."""
-    lines: list[list[Field]] = []
-    room = 0
-    for field in fields:
-        length = len(field.label) + 1 + text_width(field.value)
-        if length > room:
-            lines.append([])
-            room = width
-        lines[-1].append(field)
-        room -= length + 3
-    return lines
-
-
 def _addresses(node: NodeView) -> list[Field]:
     if node.telling is None:
         return [
@@ -194,15 +177,9 @@ def _addresses(node: NodeView) -> list[Field]:
         ]
     known = dict.fromkeys(a for a in (node.window, node.gossip) if a not in ("", UNKNOWN_ADDRESS))
     first, *others = known or ["unknown"]
-    return [
-        Field("address", first, "accent"),
-        *(Field("peer address", each) for each in others),
-        *(
-            Field(*extra, "accent")
-            for extra in node.extras
-            if extra[0] in (PORT_LABEL, SHELL_LABEL)
-        ),
-    ]
+    fields = [Field("address", first, "accent"), *(Field("peer address", each) for each in others)]
+    extras = (extra for extra in node.extras if extra[0] in (PORT_LABEL, SHELL_LABEL))
+    return fields + [Field(*extra, "accent") for extra in extras]
 
 
 def _uptime_and_health_labels(scene: Scene, node: NodeView) -> list[str]:

@@ -5,14 +5,15 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.observed import GroupOpinion, ObservedGroup
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.table import Cell, paint_paragraphs
+from tui.screens.observed.table import paint_paragraphs
+from tui.screens.panels.parts import node_name_colour
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import group_agreement_text, group_nodes, group_state
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 from tui.view.text_width import center, text_width
 
 _WIDTH_MIN: Final = 38
@@ -78,8 +79,7 @@ def _paint_group(frame: Frame, scene: Scene, box: Box, group: ObservedGroup, hid
         heading = center(fit(headings[name], step - 1), step - 1)
         frame.text(inner.x + left + column * step, inner.y, heading, "title", bold=True)
     for y, observer in enumerate((name for name in names if name in held), start=inner.y + 1):
-        role = "selection" if observer == scene.selected else "title"
-        frame.text(inner.x, y, labels[observer], role, bold=True)
+        frame.text(inner.x, y, labels[observer], node_name_colour(scene, observer), bold=True)
         frame.hit(inner.x, y, inner.width, 1, observer)
         for column, name in enumerate(names):
             x, state = inner.x + left + column * step, group_state(held[observer], name)
@@ -91,14 +91,14 @@ def _paint_group(frame: Frame, scene: Scene, box: Box, group: ObservedGroup, hid
                 frame.text(x - 1, y, glyphs.differs, "warn", bold=True)
 
 
-def _describe(group: ObservedGroup, opinion: GroupOpinion) -> Cell:
+def _describe(group: ObservedGroup, opinion: GroupOpinion) -> StyledSpan:
     """Describe one view of a group's membership in a sentence.
 
     The sentence is used when the group is too large to draw as a matrix.
     """
     common = group.opinions[0]
-    verb = "sees" if len(opinion.observers) == 1 else "see"
-    text = f"{joined(opinion.observers, 3)} {verb} {counted(len(opinion.members), 'member')}"
+    members = counted(len(opinion.members), "member")
+    text = f"{with_verb(opinion.observers, 'sees', 'see', 3)} {members}"
     if lacking := [name for name in common.members if name not in opinion.members]:
         text += f", without {joined(lacking, 3)}"
     if extra := [name for name in opinion.members if name not in common.members]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.values.observed import ObservedRing
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
 from tui.scene import Scene
 from tui.screens.observed.nodes import paint_overview_panels
@@ -17,7 +17,7 @@ from tui.screens.observed.picture import (
 )
 from tui.screens.observed.ranges import owners_text, paint_ranges_panel, range_role
 from tui.screens.observed.ring_screen import LOOKUP_ROWS, paint_key_lookup
-from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
+from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.ring_state import shorten
 from tui.status.state.observed import key_problem, place_key, plural, ring_name, shown_ring
 from tui.status.text.external_systems import unavailable_reason
@@ -57,17 +57,13 @@ def _paint_owners(frame: Frame, scene: Scene, box: Box, rings: tuple[ObservedRin
     if shown:
         headings = terms.ring, plural(terms.replica), "up"
         columns = zip(*(_key_owner_cells(scene, ring) for ring in shown), strict=True)
-        paint_table(
-            frame, inner, [Column(h, cells) for h, cells in zip(headings, columns, strict=True)]
-        )
+        paint_table(frame, inner, list(map(Column, headings, columns)))
 
 
-def _key_owner_cells(scene: Scene, ring: ObservedRing) -> tuple[Cell, Cell, Cell]:
+def _key_owner_cells(scene: Scene, ring: ObservedRing) -> tuple[StyledSpan, StyledSpan, StyledSpan]:
     name = ring_name(scene.view, ring, scene.ring) + f" +{ring.count - 1:,}" * (ring.count > 1)
-    placed, state = (
-        place_key(ring.layout, scene.followed_key),
-        shown_availability(scene, ring.layout),
-    )
+    placed = place_key(ring.layout, scene.followed_key)
+    state = shown_availability(scene, ring.layout)
     if key_problem(scene.view, ring.layout, scene.followed_key):
         return (name, "title"), (f"invalid {ring.layout.terms.key}", "warn"), ("", "")
     if placed is None:

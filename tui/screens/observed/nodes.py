@@ -9,7 +9,7 @@ from tui.screens.events.screen import paint_events_panel
 from tui.screens.node.data_panel import engine_fields
 from tui.screens.observed.picture import paint_cluster_panel
 from tui.screens.observed.table import Column, paint_table
-from tui.screens.panels.parts import filtered_nodes, names_around_selection
+from tui.screens.panels.parts import filtered_nodes, names_around_selection, node_name_colour
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.agreement import is_live
 from tui.status.state.coverage import node_states
@@ -50,7 +50,7 @@ def _paint_node_statistics(frame: Frame, scene: Scene, box: Box) -> None:
     figures = [{field.label: field.value for field in engine_fields(node)} for node in nodes]
     roles = ["" if is_live(node, scene.now) else "faint" for node in nodes]
     paint_table(frame, inner, [
-        Column("node", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
+        Column("node", [(labels[n], node_name_colour(scene, n)) for n in names]),
         Column("state", [(f"{states[n].glyph(scene.glyphs)} {states[n].label}", states[n].role) for n in names]),
         *(
             Column(label, [(row.get(label, ""), role) for row, role in zip(figures, roles, strict=True)])

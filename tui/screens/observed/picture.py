@@ -19,14 +19,13 @@ from tui.draw.cluster_drawing import (
     RingMarker,
     draw_cluster,
 )
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
-from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.panel import Box, first_fitting, fit, paint_panel, paste_with_click_targets
 from tui.draw.ring_band import Arc, Segment, legend_swatch, mark_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
-from tui.screens.messages.sequence_panel import paste_with_click_targets
 from tui.screens.panels.cluster_picture import (
     DRAWING_MIN,
     SELECTED_MARK,
@@ -39,6 +38,7 @@ from tui.screens.panels.cluster_picture import (
     partition_arcs,
     picture_labels,
     summarise,
+    uses_shapes,
 )
 from tui.screens.panels.ring_state import node_labels, owner_marks, ring_state, shorten
 from tui.status.state.observed import (
@@ -60,7 +60,7 @@ from tui.status.state.observed import (
     shown_ring,
 )
 from tui.status.state.placement import Health
-from tui.view.format import short_number, size
+from tui.view.format import capitalized, short_number, size
 from tui.view.ring_ranges import (
     owners_of,
     ownership_fractions,
@@ -190,7 +190,7 @@ def split_side_label(scene: Scene, side: tuple[NodeId, ...]) -> str:
     return f"via {short_list(scene, side, ', ')}" if side else ""
 
 
-def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> tuple[list[str], str]:
+def ring_status(scene: Scene, ring: ObservedRing, state: RingAvailability) -> StyledVariants:
     """Return the status texts of a ring, longest first, and their colour role.
 
     The texts describe the ring's most severe problem. If there is no problem, they report that the
@@ -230,11 +230,9 @@ def paint_named_ring(
     status, role = ring_status(scene, ring, state)
     room = box.width - len(status[-1]) - 13
     more = f" +{ring.count - 1:,}" if ring.count > 1 else ""
-    name = fit(ring_name(scene.view, ring, scene.ring), max(4, room - len(more)))
-    kind = layout.terms.ring[:1].upper() + layout.terms.ring[1:]
-    title = (
-        first_fitting([f"{kind} {name}{more}"], box.width - len(status[0]) - 11) or f"{name}{more}"
-    )
+    name = fit(ring_name(scene.view, ring, scene.ring), max(4, room - len(more))) + more
+    kind = capitalized(layout.terms.ring)
+    title = first_fitting([f"{kind} {name}"], box.width - len(status[0]) - 11) or name
     subtitle = count_of(len(layout.ends), layout.terms.range)
     if len(title) + len(subtitle) + len(status[0]) + 14 > box.width:
         subtitle = ""
@@ -245,7 +243,8 @@ def paint_named_ring(
     paint_panel(frame, box, title, tab=tab, subtitle=subtitle, status=status, status_role=role, legend=entries)  # fmt: skip
     if inner.width >= DRAWING_MIN[0] and inner.height >= DRAWING_MIN[1]:
         drawing = _build_ring_drawing(scene, layout, state, inner, arrows)
-        paste_with_click_targets(frame, draw_cluster(drawing, inner.width, inner.height), inner)
+        picture = draw_cluster(drawing, inner.width, inner.height)
+        paste_with_click_targets(frame, picture, inner.x, inner.y)
 
 
 def _build_ring_drawing(
@@ -255,11 +254,8 @@ def _build_ring_drawing(
     box: Box,
     arrows: tuple[Arrow, ...],
 ) -> ClusterDiagram:
-    nodes, owned, marked = (
-        ring_state(scene),
-        ownership_fractions(layout),
-        marked_range(scene, layout),
-    )
+    nodes, owned = ring_state(scene), ownership_fractions(layout)
+    marked = marked_range(scene, layout)
     labels = picture_labels(scene, box)
     boxes = node_boxes(scene, nodes, labels, None, numbered=False)
     idle = out_of_service_nodes(scene.view)
@@ -274,7 +270,7 @@ def _build_ring_drawing(
         return node
 
     lit = _owned_parts(layout, scene.selected) if scene.selected in owned else None
-    arcs, _ = partition_arcs(part_health(layout, state.live, PARTS), lit, _is_shaped(scene))
+    arcs, _ = partition_arcs(part_health(layout, state.live, PARTS), lit, uses_shapes(scene))
     if not state.is_known:
         arcs = (Arc("muted"),) * PARTS
     pin = None
@@ -343,10 +339,6 @@ def _owned_parts(layout: RingLayout, name: NodeId | None) -> frozenset[int]:
     return frozenset(part for part, index in samples if name in owners_of(layout, index))
 
 
-def _is_shaped(scene: Scene) -> bool:
-    return not scene.colour or scene.glyphs == "ascii"
-
-
 def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> list[StyledText]:
     terms, rings = ring.layout.terms, scene.view.observed.rings
     entries: list[StyledText] = []
@@ -361,7 +353,7 @@ def _ring_legend(scene: Scene, ring: ObservedRing, state: RingAvailability) -> l
         return [*entries, [("last known layout", "muted")]]
     if state.side:
         entries.append([(f"for requests {split_side_label(scene, state.side)}", "warn")])
-    arcs, _ = partition_arcs(tuple(Health), None, _is_shaped(scene))
+    arcs, _ = partition_arcs(tuple(Health), None, uses_shapes(scene))
     critical = f"no {terms.quorum}" if ring.layout.quorum else f"no {terms.replica} up"
     texts = (f"all {plural(terms.replica)} up", f"{terms.replica} down", critical)
     levels = list(zip(arcs, (state.full, state.degraded, state.critical), texts, strict=True))

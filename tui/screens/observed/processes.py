@@ -7,12 +7,12 @@ from typing import Final
 
 from cluster.values.members import natural_order
 from cluster.values.observed import NamedProcess
-from tui.draw.frame import Frame, StyledText
-from tui.draw.panel import Box, paint_panel
+from tui.draw.frame import Frame, StyledSpan
+from tui.draw.panel import Box, muted_legend, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
-from tui.screens.observed.table import Cell, Column, paint_table
-from tui.screens.panels.parts import hidden, matches_filter, visible_names
+from tui.screens.observed.table import Column, paint_table
+from tui.screens.panels.parts import hidden, matches_filter, node_name_colour, visible_names
 from tui.screens.panels.ring_state import node_labels
 from tui.status.state.observed import ProcessList, list_named_processes
 from tui.status.state.system import has_left
@@ -47,7 +47,7 @@ def _paint_counts(frame: Frame, scene: Scene, box: Box, processes: ProcessList) 
         return
     labels = node_labels(tuple(everyone), inner.width // 2)
     x = paint_table(frame, inner, [
-        Column("node", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
+        Column("node", [(labels[n], node_name_colour(scene, n)) for n in names]),
         Column("processes", [(f"{counts[n]:,}", "bad" if n in processes.stale else "") for n in names], True),
         Column("duplicates", [(f"{twice[n]:,}" if twice[n] else "", "bad") for n in names], True),
     ])  # fmt: skip
@@ -78,7 +78,6 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
     if frame.scroll_max:
         keys = ", PgUp PgDn scroll" if scene.takes_keys else ""
         notes.append(f"{start + 1:,}-{start + len(shown):,} of {len(matching):,}{keys}")
-    legend: list[StyledText] = [[(note, "muted")] for note in notes if note]
     twice = len(processes.duplicates)
     status = f"{glyphs.no} {counted(twice, 'duplicate name')}"
     selection = f"on {scene.selected}" + ", and duplicates" * bool(twice)
@@ -89,10 +88,10 @@ def _paint_process_list(frame: Frame, scene: Scene, box: Box, processes: Process
         subtitle=selection if scene.selected else f"{total:,} in the cluster",
         status=[status if twice else f"{glyphs.yes} no duplicates"],
         status_role="bad" if twice else "good",
-        legend=legend,
+        legend=muted_legend(*notes),
     )
 
-    def state_cell(process: NamedProcess) -> Cell:
+    def state_cell(process: NamedProcess) -> StyledSpan:
         if process.node in processes.stale:
             return f"{glyphs.dead} node down", "bad"
         if (process.registry, process.name) in processes.duplicates:

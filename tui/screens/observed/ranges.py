@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -14,7 +14,7 @@ from tui.screens.observed.picture import (
     shown_availability,
     split_side_label,
 )
-from tui.screens.observed.table import Cell, Column, paint_table
+from tui.screens.observed.table import Column, paint_table
 from tui.status.state.observed import (
     format_position,
     format_range,
@@ -65,19 +65,16 @@ def paint_ranges_panel(frame: Frame, scene: Scene, box: Box, layout: RingLayout)
     )
     lengths = range_lengths(layout)
 
-    def range_name_cell(index: int) -> Cell:
+    def range_name_cell(index: int) -> StyledSpan:
         text = format_position(layout, layout.ends[index])
         text = format_range(layout, index) if layout.hex_digits else text
         is_marked = marked is not None and index == marked.range
         return (f"{SETS[scene.glyphs].here} {text}", "accent") if is_marked else (f"  {text}", "")
 
-    def live_owners_cell(index: int) -> Cell:
-        text = f"{state.live[index]} of {len(layout.owners[index])}"
-        return (
-            (text, range_role(layout, index, state.live[index]))
-            if state.is_known
-            else ("?", "muted")
-        )
+    def live_owners_cell(index: int) -> StyledSpan:
+        live = state.live[index]
+        cell = f"{live} of {len(layout.owners[index])}", range_role(layout, index, live)
+        return cell if state.is_known else ("?", "muted")
 
     columns = [
         Column("  range" if layout.hex_digits else "  last position", [*map(range_name_cell, shown)]),

@@ -6,12 +6,12 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.observed import NodeRecovery, ProcessMove, RecoveryStage, StageState
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.events.screen import paint_events_panel
-from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
+from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.parts import matches_filter
 from tui.screens.panels.stages import RECENT_US, is_total_outage
 from tui.screens.panels.wrapping import wrap
@@ -114,7 +114,7 @@ def _paint_stages(frame: Frame, scene: Scene, box: Box, recovery: NodeRecovery) 
     paint_paragraphs(frame, inner.split_top(len(stages) + 2)[1], _details(recovery))
 
 
-def _details(recovery: NodeRecovery) -> list[Cell]:
+def _details(recovery: NodeRecovery) -> list[StyledSpan]:
     """Return the description of each stage, with the finished stages last."""
     by_urgency = sorted(recovery.stages, key=lambda stage: stage.state == "done")
     return [(f"{stage.label}: {stage.detail}", "muted") for stage in by_urgency if stage.detail]
@@ -145,7 +145,7 @@ def _paint_process_moves(frame: Frame, scene: Scene, box: Box, recovery: NodeRec
         legend=legend,
     )
 
-    def destination_cell(move: ProcessMove) -> Cell:
+    def destination_cell(move: ProcessMove) -> StyledSpan:
         if move.at:
             return move.node, "title"
         return ("not yet", "warn") if move.restarted_by else ("not restarted", "bad")

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.values.members import NodeId, natural_order
 from cluster.values.observed import ObservedRing, RingLayout
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -19,9 +19,9 @@ from tui.screens.observed.picture import (
     split_side_label,
 )
 from tui.screens.observed.ranges import paint_ranges_panel, range_role
-from tui.screens.observed.table import Cell, Column, paint_paragraphs, paint_table
+from tui.screens.observed.table import Column, paint_paragraphs, paint_table
 from tui.screens.panels.cluster_picture import DRAWING_MIN
-from tui.screens.panels.parts import names_around_selection
+from tui.screens.panels.parts import names_around_selection, node_name_colour
 from tui.screens.panels.ring_state import node_labels, ring_state, shorten
 from tui.screens.panels.wrapping import wrap
 from tui.status.state.observed import (
@@ -37,7 +37,7 @@ from tui.status.state.observed import (
     plural,
     ring_name,
 )
-from tui.view.format import counted, joined
+from tui.view.format import capitalized, counted, joined
 from tui.view.key_hashes import KEY_HASHES
 from tui.view.ring_ranges import (
     differing_fraction,
@@ -114,10 +114,9 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
         return
     owned, counts = ownership_fractions(layout), range_counts_by_node(layout)
     state = shown_availability(scene, layout)
-    down = state.down
     labels = node_labels(tuple(everyone), max(12, inner.width // 4))
     x = paint_table(frame, inner, [
-        Column("member", [(labels[n], "selection" if n == scene.selected else "title") for n in names]),
+        Column("member", [(labels[n], node_name_colour(scene, n)) for n in names]),
         Column("owns", [(percent(owned.get(n, 0.0), 1), "" if owned.get(n) else "warn") for n in names], True),
         Column(plural(layout.terms.range), [(f"{counts.get(n, 0):,}", "") for n in names], True),
         Column(f"state {split_side_label(scene, state.side)}".rstrip(), [_node_state_cell(scene, name, state) for name in names]),
@@ -128,10 +127,10 @@ def paint_owners_panel(frame: Frame, scene: Scene, box: Box, ring: ObservedRing)
             frame.hit(inner.x, y, inner.width, 1, name)
     if inner.right - x >= _STRIP_MIN and layout.ends:
         strip = Box(x, inner.y, inner.right - x, inner.height)
-        _paint_ownership_strip(frame, scene, strip, layout, names, down)
+        _paint_ownership_strip(frame, scene, strip, layout, names)
 
 
-def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability) -> Cell:
+def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability) -> StyledSpan:
     state, is_down = ring_state(scene).states.get(name), name in availability.down
     if state is None:
         return ("not a member", "bad") if is_down else ("", "")
@@ -143,7 +142,7 @@ def _node_state_cell(scene: Scene, name: NodeId, availability: RingAvailability)
     return f"{state.glyph(scene.glyphs)} {state.label}", role
 
 
-def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> Cell:
+def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> StyledSpan:
     """Describe how the ring layout that a node reports compares with the displayed layout."""
     if name in ring.missing_on:
         return f"no such {ring.layout.terms.ring}", "warn"
@@ -158,22 +157,12 @@ def _layout_agreement_cell(scene: Scene, ring: ObservedRing, name: NodeId) -> Ce
 
 
 def _paint_ownership_strip(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    layout: RingLayout,
-    names: list[NodeId],
-    down: frozenset[NodeId],
+    frame: Frame, scene: Scene, box: Box, layout: RingLayout, names: list[NodeId]
 ) -> None:
     glyphs, marked = SETS[scene.glyphs], marked_range(scene, layout)
-    heading = first_fitting(
-        [
-            "owned parts, from the start to the end of the ring",
-            "owned parts of the ring",
-            "owned parts",
-        ],
-        box.width,
-    )
+    down = shown_availability(scene, layout).down
+    endings = ", from the start to the end of the ring", " of the ring", ""
+    heading = first_fitting([f"owned parts{ending}" for ending in endings], box.width)
     frame.text(box.x, box.y, heading, "muted")
     for x, index in enumerate(sample_range_indexes(layout, box.width), start=box.x):
         owners = owners_of(layout, index)
@@ -188,10 +177,6 @@ def _paint_ownership_strip(
                 frame.text(x, y, glyphs.bar, "selection" if name == scene.selected else "band")
 
 
-def _followed_key_problem(scene: Scene, layout: RingLayout) -> str:
-    return scene.followed_key and key_problem(scene.view, layout, scene.followed_key)
-
-
 def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -> None:
     """Draw the position and the owners of the followed key or of the selected range."""
     terms, function = layout.terms, KEY_HASHES.get(layout.hash_function)
@@ -199,18 +184,17 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     title = first_fitting([f"Where does a {terms.key} live?", "Key"], box.width - 4)
     inner = paint_panel(frame, box, title, status=offer)
     marked = marked_range(scene, layout)
-    if marked is None and (problem := _followed_key_problem(scene, layout)):
-        key = shorten(scene.followed_key, max(8, inner.width - 2))
+    key = scene.followed_key
+    if marked is None and key and (problem := key_problem(scene.view, layout, key)):
+        key = shorten(key, max(8, inner.width - 2))
         paint_paragraphs(frame, inner, [(f"◆ {key}", "accent"), (f"Invalid: {problem}.", "warn")])
         return
     if marked is None:
         text = f"The hash function of this {terms.ring} is unknown, so keys can't be looked up."
         if function is not None:
             text = f"The {function.label} hash of a {terms.key} selects its {terms.range}."
-        quorum = (
-            f"{terms.quorum} needs {layout.quorum} of {count_of(layout.replicas, terms.replica)}."
-        )
-        rule = quorum[:1].upper() + quorum[1:] if layout.quorum else ""
+        needed = f"{layout.quorum} of {count_of(layout.replicas, terms.replica)}"
+        rule = f"{capitalized(terms.quorum)} needs {needed}." if layout.quorum else ""
         paint_paragraphs(frame, inner, [(text, "muted"), (rule, "muted")])
         return
     state = shown_availability(scene, layout)
@@ -222,9 +206,9 @@ def paint_key_lookup(frame: Frame, scene: Scene, box: Box, layout: RingLayout) -
     summary = f"{live} of {len(marked.owners)} up {split_side_label(scene, state.side)}".rstrip()
     summary = summary if state.is_known else NOT_INSPECTED
     summary += f"; {terms.quorum} needs {layout.quorum}" if layout.quorum else ""
-    lines: list[Cell] = []
+    lines: list[StyledSpan] = []
     if scene.partition is None and function is not None:
-        key = shorten(scene.followed_key, max(8, inner.width // 3))
+        key = shorten(key, max(8, inner.width // 3))
         position = format_position(layout, marked.position)
         lines.append((f"◆ {key} ─▶ {function.label} {position}", "accent"))
     lines += [
@@ -253,7 +237,7 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) 
     )
     states = [ring_status(scene, ring, shown_availability(scene, ring.layout)) for ring in listed]
 
-    def ring_name_cell(ring: ObservedRing) -> Cell:
+    def ring_name_cell(ring: ObservedRing) -> StyledSpan:
         text = ring_name(scene.view, ring, scene.ring)
         text += f" +{ring.count - 1:,}" if ring.count > 1 else ""
         here = SETS[scene.glyphs].here
@@ -268,8 +252,8 @@ def _paint_ring_list(frame: Frame, scene: Scene, box: Box, shown: ObservedRing) 
     paint_paragraphs(frame, inner.split_top(len(listed) + 2)[1], _notes(shown))
 
 
-def _notes(ring: ObservedRing) -> list[Cell]:
-    terms, notes = ring.layout.terms, list[Cell]()
+def _notes(ring: ObservedRing) -> list[StyledSpan]:
+    terms, notes = ring.layout.terms, list[StyledSpan]()
     for opinion in ring.opinions[1:]:
         share = percent(differing_fraction(ring.layout, opinion.layout))
         members = counted(len(opinion.layout.members), "member")

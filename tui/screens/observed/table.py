@@ -5,13 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, fit
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
-Cell = tuple[str, str]
-"""A text and its colour role."""
 _GAP: Final = 2
 _SHRUNK_MIN: Final = 16
 """Columns below which the first column isn't shortened to make room for another."""
@@ -19,7 +17,7 @@ _SHRUNK_MIN: Final = 16
 
 class Column(NamedTuple):
     heading: str
-    cells: Sequence[Cell]
+    cells: Sequence[StyledSpan]
     right: bool = False
     """Whether the cells are aligned to the right."""
 
@@ -53,12 +51,10 @@ def paint_table(frame: Frame, box: Box, columns: Sequence[Column], *, shrink: bo
     return x
 
 
-def paint_paragraphs(frame: Frame, box: Box, paragraphs: Sequence[Cell]) -> Box:
-    """Draw each paragraph that fits completely in the box, and return the unused part of the box."""
+def paint_paragraphs(frame: Frame, box: Box, paragraphs: Sequence[StyledSpan]) -> None:
+    """Draw each paragraph that fits completely in the box."""
     for text, role in paragraphs:
         lines = wrap(text, max(1, box.width), break_on_hyphens=False)
         if len(lines) <= box.height:
             rows, box = box.split_top(len(lines))
-            for y, line in enumerate(lines, start=rows.y):
-                frame.text(rows.x, y, line, role)
-    return box
+            frame.write_lines(rows.x, rows.y, lines, role)

@@ -7,13 +7,14 @@ from typing import Final
 
 from cluster.values.members import NodeId, natural_order
 from cluster.values.observed import LinkTraffic
-from tui.draw.frame import Frame
+from tui.draw.frame import ColourRole, Frame, StyledSpan
 from tui.draw.panel import Box, paint_panel
 from tui.glyphs import SETS
 from tui.names import ScreenName
 from tui.scene import Scene
 from tui.screens.observed.picture import is_picture_informative, paint_cluster_panel
-from tui.screens.observed.table import Cell, Column, paint_table
+from tui.screens.observed.table import Column, paint_table
+from tui.screens.panels.parts import node_name_colour
 from tui.screens.panels.ring_state import LABEL_WIDTH, node_labels
 from tui.status.state.system import engine_info, traits_of
 from tui.view.format import counted, short_number, size
@@ -29,15 +30,15 @@ def _message_and_hint_units(scene: Scene) -> tuple[str, str]:
     return (engine.message_unit, engine.hint_unit) if engine is not None else ("messages", "hints")
 
 
-def _number_cell(value: float, format_value: Callable[[float], str], role: str = "") -> Cell:
+def _number_cell(
+    value: float, format_value: Callable[[float], str], role: ColourRole = ""
+) -> StyledSpan:
     return ("", "") if value < 0 else (format_value(value), role if value else "faint")
 
 
 def _linked_node_names(scene: Scene) -> tuple[NodeId, ...]:
-    links = scene.view.observed.links
-    return tuple(
-        sorted({n for link in links for n in (link.source, link.target)}, key=natural_order)
-    )
+    names = {name for link in scene.view.observed.links for name in (link.source, link.target)}
+    return tuple(sorted(names, key=natural_order))
 
 
 def paint_links_panel(
@@ -96,7 +97,7 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
     If there is enough room, also draw a matrix for each traffic metric.
     """
     names, links = _linked_node_names(scene), scene.view.observed.links
-    figures: list[tuple[str, Callable[[LinkTraffic], Cell]]] = [
+    figures: list[tuple[str, Callable[[LinkTraffic], StyledSpan]]] = [
         (f"{_message_and_hint_units(scene)[0].capitalize()} per second", lambda k: _number_cell(k.messages_per_s, short_number, "accent")),
         ("Bytes per second", lambda k: _number_cell(k.bytes_per_s, size, "accent")),
         ("Send queue", lambda k: _number_cell(k.queued_bytes, size, "warn")),
@@ -115,7 +116,7 @@ def paint_traffic_screen(frame: Frame, scene: Scene, body: Box) -> None:
 
 
 def _paint_traffic_matrix(
-    frame: Frame, scene: Scene, box: Box, title: str, cell: Callable[[LinkTraffic], Cell]
+    frame: Frame, scene: Scene, box: Box, title: str, cell: Callable[[LinkTraffic], StyledSpan]
 ) -> None:
     inner = paint_panel(frame, box, title, subtitle="row to column")
     names = _linked_node_names(scene)
@@ -123,11 +124,9 @@ def _paint_traffic_matrix(
     labels = node_labels(names, step - 1)
     cells = {(link.source, link.target): cell(link) for link in scene.view.observed.links}
     for row, source in enumerate(names, start=1):
-        role = "selection" if source == scene.selected else "title"
-        frame.text(inner.x, inner.y + row, clip(labels[source], step - 1), role, bold=True)
-        frame.right(
-            inner.x + (row + 1) * step, inner.y, clip(labels[source], step - 1), role, bold=True
-        )
+        label, role = clip(labels[source], step - 1), node_name_colour(scene, source)
+        frame.text(inner.x, inner.y + row, label, role, bold=True)
+        frame.right(inner.x + (row + 1) * step, inner.y, label, role, bold=True)
         for column, target in enumerate(names, start=2):
             text, role = cells.get((source, target), ("", ""))
             text = text or ("·" if source == target else "–")

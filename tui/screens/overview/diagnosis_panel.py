@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.values.findings import Finding
-from tui.draw.frame import Frame, HitTarget, Jump, StyledText
+from tui.draw.frame import ColourRole, Frame, HitTarget, Jump, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -38,6 +38,7 @@ from tui.status.text.external_systems import remedies
 from tui.view.format import abbreviate_name, capitalized, counted
 from tui.view.text_width import text_width
 
+_STEP_MARK: Final = ("  → ", "accent")
 _OPENING: Final = re.compile(r"(?<=\w)\((?!\))")
 """The parenthesis that starts the arguments of a function call."""
 
@@ -53,16 +54,16 @@ def _ordered_alarms(scene: Scene) -> list[Finding]:
     """Return the alarms, starting with those of the adapter as the verdict does. A member's state is
     omitted if one of the adapter's alarms already explains it.
     """
-    troubles = scene.view.troubles
-    explained = {name for each in troubles if each.alarm for name in each.nodes}
+    reported = scene.view.troubles
+    explained = {name for each in reported if each.alarm for name in each.nodes}
     alarms = [
         finding for finding in findings(scene.view, scene.now)
         if finding.alarm and (
-            finding in troubles or finding.subcode not in MEMBER_STATES
+            finding in reported or finding.subcode not in MEMBER_STATES
             or not explained.issuperset(finding.nodes)
         )
     ]  # fmt: skip
-    return sorted(alarms, key=lambda finding: finding not in troubles)
+    return sorted(alarms, key=lambda finding: finding not in reported)
 
 
 def diagnosis_panel_height(scene: Scene, width: int) -> int:
@@ -79,11 +80,8 @@ def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> 
     """Shorten the alarms so that as many as possible fit. The last alarms lose details first."""
     forms = list(alarms)
 
-    def count_overflow_rows() -> int:
-        return sum(len([*_finding_rows(scene, form, width)]) for form in forms) - height
-
     for index in reversed(range(1, len(forms))):
-        if count_overflow_rows() > 0:
+        if sum(len([*_finding_rows(scene, form, width)]) for form in forms) > height:
             impact = forms[index].short or forms[index].impact
             step = forms[index].short_step or forms[index].first_step or forms[index].next_step
             forms[index] = replace(forms[index], impact=impact, cause="", next_step=step)
@@ -93,12 +91,11 @@ def _shortened(scene: Scene, alarms: list[Finding], width: int, height: int) -> 
 def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     alarms = _ordered_alarms(scene)
     glyphs = SETS[scene.glyphs]
-    status = (
-        f"{glyphs.no} {counted(len(alarms), 'problem')}" if alarms else f"{glyphs.yes} no problems"
-    )
-    skipped = scene.view.observed.skipped_checks
-    if skipped and not alarms:
-        status = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped"
+    status, role = f"{glyphs.yes} no problems", "good"
+    if alarms:
+        status, role = f"{glyphs.no} {counted(len(alarms), 'problem')}", "bad"
+    elif skipped := scene.view.observed.skipped_checks:
+        status, role = f"{glyphs.silent} {counted(len(skipped), 'check')} skipped", "warn"
     width = max(10, box.width - 4)
     rows = list(_rows(scene, alarms, width))
     hidden = len(rows) - (box.height - 2)
@@ -108,14 +105,8 @@ def paint_diagnosis_panel(frame: Frame, scene: Scene, box: Box) -> None:
     if is_launched(scene.view):
         hints = ("A larger terminal shows the rest.", "more: enlarge")
     more = first_fitting(hints, box.width - 5)
-    content = paint_panel(
-        frame,
-        box,
-        "Diagnosis",
-        status=(status,),
-        status_role="bad" if alarms else "warn" if skipped else "good",
-        legend=[[(more, "faint")]] if hidden > 0 and more else [],
-    )
+    legend = [[(more, "faint")]] if hidden > 0 and more else []
+    content = paint_panel(frame, box, "Diagnosis", status=[status], status_role=role, legend=legend)
     if content.width < 10:
         return
     rows = _fit_whole_paragraphs(rows, content.height)
@@ -149,7 +140,7 @@ def _add_wrap_points(text: str, width: int) -> str:
 
 
 def _paragraph(
-    prefix: tuple[str, str], text: str, role: str, width: int, target: HitTarget
+    prefix: StyledSpan, text: str, role: ColourRole, width: int, target: HitTarget
 ) -> Iterator[_DiagnosisRow]:
     """Wrap a text, with `prefix` before its first line and the other lines indented."""
     indent = len(prefix[0])
@@ -171,9 +162,7 @@ def _finding_rows(scene: Scene, finding: Finding, width: int) -> Iterator[_Diagn
     whole = (
         s for s in steps if max(map(len, _add_wrap_points(s, width - 4).split(" "))) <= width - 4
     )
-    yield from _paragraph(
-        ("  → ", "accent"), next(whole, finding.next_step), "accent", width, target
-    )
+    yield from _paragraph(_STEP_MARK, next(whole, finding.next_step), "accent", width, target)
 
 
 def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: int) -> Finding:
@@ -182,11 +171,8 @@ def _shorten_finding_to_fit(scene: Scene, finding: Finding, width: int, height: 
     The cause is shortened first, and then the suggested next step. A command is never cut off.
     """
     causes = finding.cause, finding.short_cause or finding.cause, ""
-    steps = (
-        finding.next_step,
-        finding.first_step or finding.next_step,
-        finding.short_step or finding.next_step,
-    )
+    full = finding.next_step
+    steps = full, finding.first_step or full, finding.short_step or full
     forms = [replace(finding, cause=cause, next_step=step) for step in steps for cause in causes]
     forms.append(replace(forms[-1], impact=finding.short or finding.impact))
     fitting = (form for form in forms if len([*_finding_rows(scene, form, width)]) <= height)
@@ -203,16 +189,14 @@ def _rows(scene: Scene, alarms: list[Finding], width: int) -> Iterator[_Diagnosi
     shown = {finding.detail for finding in alarms}
     for when, step in remedies(view, split=bool(agreement(view, scene.now).sides)):
         if step not in shown:
-            yield from _paragraph(
-                ("  → ", "accent"), f"{when}: {step}", "accent", width, Jump("matrix")
-            )
+            yield from _paragraph(_STEP_MARK, f"{when}: {step}", "accent", width, Jump("matrix"))
 
 
 def _subject_rows(scene: Scene, width: int) -> Iterator[_DiagnosisRow]:
     """Yield a row for each kind of group, such as Horde's registries, and one for the shown ring."""
     glyphs, groups = SETS[scene.glyphs], scene.view.observed.groups
 
-    def row(subjects: list[str], state: str, role: str, target: Jump) -> _DiagnosisRow:
+    def row(subjects: list[str], state: str, role: ColourRole, target: Jump) -> _DiagnosisRow:
         subject = first_fitting(subjects, width - len(state) - 2) or subjects[-1]
         return _DiagnosisRow([(fit(subject, width), ""), (first_fitting([f"  {state}"], width - len(subject)), role)], target)  # fmt: skip
 
@@ -246,14 +230,12 @@ def _node_detail_rows(scene: Scene, width: int, height: int) -> Iterator[_Diagno
     labels = short_labels(scene)
     for node in nodes:
         lead = f"{abbreviate_name(labels[node.name], width // 2)}  "
-        lines = [""]
+        lines, room = [""], width - text_width(lead)
         for detail in node_details(scene, node):
             longer = f"{lines[-1]}, {detail}" if lines[-1] else detail
-            if text_width(lead) + text_width(longer) <= width:
+            if text_width(longer) <= room:
                 lines[-1] = longer
-            elif text_width(lead) + text_width(detail) <= width and len(lines) < height // len(
-                nodes
-            ):
+            elif text_width(detail) <= room and len(lines) < height // len(nodes):
                 lines.append(detail)
         for number, line in enumerate(filter(None, lines)):
             yield _DiagnosisRow(

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from cluster.values.members import NodeId
-from tui.draw.frame import Frame, Jump, StyledText
+from tui.draw.frame import Frame, Jump, StyledSpan, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
@@ -72,21 +72,19 @@ def paint_membership_panel(frame: Frame, scene: Scene, box: Box) -> None:
         _paint_problems_and_grid(frame, members, content, names)
 
 
-def _status(members: Members) -> tuple[tuple[str, ...], str]:
+def _status(members: Members) -> StyledVariants:
     """Return the panel's status text in several lengths, and its colour role."""
-    glyphs = SETS[members.scene.glyphs]
+    glyphs, membership = SETS[members.scene.glyphs], members.membership
     if is_adapter_detached(members.scene.view):
         return (NOT_INSPECTED,), "muted"
-    if len(members.membership.network_groups) > 1:
-        return (f"{glyphs.no} {len(members.membership.network_groups)} sides",), "bad"
+    if len(membership.network_groups) > 1:
+        return (f"{glyphs.no} {len(membership.network_groups)} sides",), "bad"
     states = [state for state in members.states.values() if state.word != "left"]
     alive = sum(state.word in _RUNNING for state in states)
     roles = {state.role for state in states if not state.healthy}
     if not states or (roles and roles <= {"joining"}):
         mark, role = glyphs.joining, "muted"
-    elif not roles and any(
-        members.membership.subjects[n].accusers for n in members.membership.isolated
-    ):
+    elif not roles and any(membership.subjects[name].accusers for name in membership.isolated):
         return (f"{glyphs.suspect} views differ",), "warn"
     elif not roles:
         mark, role = glyphs.yes, "good"
@@ -130,7 +128,7 @@ def _agreement(members: Members, name: NodeId) -> str:
     return f"{state.agreeing} of {state.observers} agree" if state.observers else ""
 
 
-def _node_note_and_colour(members: Members, name: NodeId, width: int) -> tuple[str, str]:
+def _node_note_and_colour(members: Members, name: NodeId, width: int) -> StyledSpan:
     """Return a short note about a node, and the note's colour role. The note is shown when the row
     is too narrow for the node's history chart.
     """
@@ -147,18 +145,14 @@ def _node_note_and_colour(members: Members, name: NodeId, width: int) -> tuple[s
     return "", ""
 
 
-def _compact_value_cell(members: Members, name: NodeId) -> tuple[str, str]:
+def _compact_value_cell(members: Members, name: NodeId) -> StyledSpan:
     """Return the single value that a narrow row shows for a node, and its colour role."""
     view = members.scene.view
     if members.has_masters:
         return followed_master_cell(members.scene, view.nodes[name])
-    if engine_info(view) is not None:
+    if engine_info(view) is not None or name not in members.replicas:
         return "", ""
-    return (
-        (counted(members.replicas[name], "replica"), "muted")
-        if name in members.replicas
-        else ("", "")
-    )
+    return counted(members.replicas[name], "replica"), "muted"
 
 
 def _paint_rows(frame: Frame, members: Members, box: Box, names: Sequence[NodeId]) -> None:
@@ -228,9 +222,9 @@ def _paint_grid(frame: Frame, members: Members, box: Box, names: list[NodeId]) -
 
 
 def _paint_remainder(frame: Frame, members: Members, box: Box, names: set[NodeId]) -> None:
-    unwell = sum(not members.states[name].healthy for name in names)
-    count = f"{len(names):,} more nodes" if len(names) > 1 else "1 more node"
-    detail = f"{unwell:,} not alive" if unwell else "all alive"
+    unhealthy = sum(not members.states[name].healthy for name in names)
+    count = counted(len(names), "more node")
+    detail = f"{unhealthy:,} not alive" if unhealthy else "all alive"
     text = first_fitting((f"{count}, {detail}", count), box.width)
-    frame.text(box.x, box.bottom - 1, text, "warn" if unwell else "muted")
+    frame.text(box.x, box.bottom - 1, text, "warn" if unhealthy else "muted")
     frame.hit(box.x, box.bottom - 1, text_width(text), 1, Jump("matrix"))

@@ -30,6 +30,7 @@ from tui.status.health.findings import assess_health
 from tui.status.state.system import reports
 
 PanelPainter = Callable[[Frame, Scene, Box], None]
+PlacedPanel = tuple[PanelPainter, Box]
 
 _RING_MIN: Final = Box(0, 0, 30, 11)
 _COLUMN_MIN_WIDTH: Final = 40
@@ -55,9 +56,9 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     return frame
 
 
-def arrange_panels(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
+def arrange_panels(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Return the panels that fit into `body`. Their boxes cover it without overlapping."""
-    panels: list[tuple[PanelPainter, Box]] = []
+    panels: list[PlacedPanel] = []
     if body.height >= _MEMBERSHIP_MIN_ROWS + 4:
         body, recovery = body.split_bottom(5 if body.height >= 26 else 4)
         panels.append((paint_recovery_panel, recovery))
@@ -71,7 +72,7 @@ def arrange_panels(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
     return panels + _arrange_column(scene, body)
 
 
-def _arrange_without_picture(scene: Scene, body: Box) -> list[tuple[PanelPainter, Box]]:
+def _arrange_without_picture(scene: Scene, body: Box) -> list[PlacedPanel]:
     """Lay out the Overview of an external system whose ring has nothing to show. The diagnosis gets
     the ring's space, and the traffic and the events get the rows that it doesn't need.
     """
@@ -81,7 +82,7 @@ def _arrange_without_picture(scene: Scene, body: Box) -> list[tuple[PanelPainter
         return [(paint_membership_panel, body)]
     spare = rest.height - diagnosis_panel_height(scene, rest.width)
     diagnosis, events = rest.split_bottom(spare if spare >= _EVENTS_ROWS else 0)
-    panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
+    panels: list[PlacedPanel] = [(paint_membership_panel, membership)]
     panels.append((paint_diagnosis_panel, diagnosis))
     if events.height and scene.view.observed.links and events.width >= 2 * _LINKS_WIDTH:
         links, events = events.split_left(events.width // 2)
@@ -89,14 +90,14 @@ def _arrange_without_picture(scene: Scene, body: Box) -> list[tuple[PanelPainter
     return [*panels, (paint_events_panel, events)] if events.height else panels
 
 
-def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]:
+def _arrange_column(scene: Scene, column: Box) -> list[PlacedPanel]:
     if column.height < _MEMBERSHIP_MIN_ROWS + _MESSAGES_MIN_ROWS:
         return [(paint_membership_panel, column)]
     roomy = column.height >= _MEMBERSHIP_MIN_ROWS + 1 + _MESSAGES_ROOMY_ROWS + _EVENTS_ROWS
     others = _MESSAGES_ROOMY_ROWS - 1 + _EVENTS_ROWS if roomy else _MESSAGES_ROWS
     most = max(_MEMBERSHIP_MIN_ROWS, min(column.height - others, column.height * 2 // 5))
     membership, rest = column.split_top(min(membership_panel_height(scene, column.width), most))
-    panels: list[tuple[PanelPainter, Box]] = [(paint_membership_panel, membership)]
+    panels: list[PlacedPanel] = [(paint_membership_panel, membership)]
     alarms = assess_health(scene.view, scene.now).alarms
     if scene.view.observed.links:
         return panels + _arrange_traffic_panels(scene, rest, roomy=roomy, has_alarms=bool(alarms))
@@ -109,8 +110,8 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
     wanted = _MESSAGES_LARGE_ROWS if large else _MESSAGES_ROOMY_ROWS
     messages, rest = rest.split_top(min(wanted, rest.height - _EVENTS_ROWS))
     panels.append((paint_second, messages))
-    ownership_rows = _ownership_panel_height(scene)
-    if ownership_rows and rest.height >= ownership_rows + _EVENTS_ROWS:
+    ring, (_, ownership_rows) = ring_state(scene).table, ownership_panel_size(scene)
+    if ring is not None and ring.partitions > 1 and rest.height >= ownership_rows + _EVENTS_ROWS:
         ownership, rest = rest.split_top(ownership_rows)
         panels.append((paint_ownership_panel, ownership))
     return [*panels, (paint_events_panel, rest)]
@@ -118,7 +119,7 @@ def _arrange_column(scene: Scene, column: Box) -> list[tuple[PanelPainter, Box]]
 
 def _arrange_traffic_panels(
     scene: Scene, box: Box, *, roomy: bool, has_alarms: bool
-) -> list[tuple[PanelPainter, Box]]:
+) -> list[PlacedPanel]:
     """Lay out the panels below the Membership panel, for an external system that reports its
     traffic.
 
@@ -144,9 +145,3 @@ def _arrange_traffic_panels(
         (paint_diagnosis_panel, diagnosis),
         (paint_events_panel, events),
     ]
-
-
-def _ownership_panel_height(scene: Scene) -> int:
-    """Return the height of the Ownership panel, or 0 if the cluster has no partitions to show."""
-    ring = ring_state(scene).table
-    return ownership_panel_size(scene)[1] if ring is not None and ring.partitions > 1 else 0

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from cluster.analysis.masters import dual_master_us, terms_with_several_masters
 from cluster.config import SECOND
+from tui.draw.frame import StyledSpan
 from tui.glyphs import Glyphs
 from tui.scene import Scene
 from tui.screens.panels.forecast import reported_config
@@ -46,7 +47,7 @@ class MeasuredClaim(Struct, frozen=True):
     brief: str
     """The claim and its figure in at most 34 characters."""
 
-    def symbol_and_colour(self, glyphs: Glyphs) -> tuple[str, str]:
+    def symbol_and_colour(self, glyphs: Glyphs) -> StyledSpan:
         """Return the symbol and the colour role that show whether the guarantee holds."""
         match self.mark:
             case "yes":
@@ -60,13 +61,10 @@ class MeasuredClaim(Struct, frozen=True):
 
 
 def measure_claims(scene: Scene) -> list[MeasuredClaim]:
-    results = [_durability_claim(scene)]
-    if architecture_of(scene.view) != "masterless":
-        results += [
-            _single_master_claim(scene),
-            _no_discarded_writes_claim(scene),
-        ]  # These come early, in case not all claims fit.
-    results += [
+    results = [
+        _durability_claim(scene),
+        _single_master_claim(scene),  # These two come early, in case not all claims fit.
+        _no_discarded_writes_claim(scene),
         _acknowledgement_claim(scene),
         _agreement_claim(scene),
         _quorum_claim(scene),
@@ -160,17 +158,17 @@ def _single_master_claim(scene: Scene) -> MeasuredClaim | None:
     """Report whether two nodes ever acted as master at the same time. Return None for architectures
     that don't elect a master.
     """
-    kind, reigns = architecture_of(scene.view), scene.view.court.terms
-    if kind not in ("failover", "majority") or not reigns:
+    kind, periods = architecture_of(scene.view), scene.view.court.terms
+    if kind not in ("failover", "majority") or not periods:
         return None
-    terms = counted(len({reign.term for reign in reigns}), "term")
+    terms = counted(len({period.term for period in periods}), "term")
     if kind == "majority":
         # A deposed master can keep acting until it learns of the new term, but it can't commit.
-        shared = terms_with_several_masters(reigns)
+        shared = terms_with_several_masters(periods)
         figure = f"two masters in {counted(len(shared), 'term')}" if shared else f"{terms} checked"
         brief = figure if shared else f"one master per term ({terms})"
         return MeasuredClaim("no" if shared else "yes", "No term has two masters", figure, brief)
-    overlap = dual_master_us(reigns, scene.now)
+    overlap = dual_master_us(periods, scene.now)
     figure = f"two masters for {duration(overlap)}" if overlap else f"{terms} checked"
     brief = figure if overlap else f"one master at a time ({terms})"
     return MeasuredClaim("no" if overlap else "yes", "One master at a time", figure, brief)

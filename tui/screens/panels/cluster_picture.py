@@ -6,6 +6,7 @@ a ring is drawn as its members, with a line from each follower to its master or 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import lru_cache
 from itertools import combinations
 from typing import Final, NamedTuple
@@ -21,10 +22,10 @@ from tui.draw.cluster_drawing import (
     RingMarker,
     draw_cluster,
 )
-from tui.draw.frame import Frame, Ink, StyledText
+from tui.draw.frame import ColourRole, Frame, Ink, StyledText, StyledVariants
 from tui.draw.node_box import NodeBadge, NodeBox
 from tui.draw.node_layout import CIRCLE_NODES_MAX
-from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel
+from tui.draw.panel import INVERTED, Box, first_fitting, paint_panel, paste_with_click_targets
 from tui.draw.ring_band import Arc, Segment, Weight, legend_swatch, mark_boxes
 from tui.glyphs import SETS
 from tui.names import ScreenName
@@ -112,7 +113,7 @@ class ClusterSummary(NamedTuple):
 
     title: str
     subtitles: list[str]
-    status: list[str]
+    status: Sequence[str]
     status_role: str
     arcs: tuple[Arc, ...] = ()
     entries: tuple[LegendEntry, ...] = ()
@@ -129,13 +130,10 @@ def paint_ring_panel(frame: Frame, scene: Scene, box: Box, tab: ScreenName | Non
     replayed.
     """
     summary, location = summarise(scene), followed_key_location(scene)
-    entries, arrows = legend(scene, summary, location, box), _arrows(scene)
+    entries = legend(scene, summary, location, box)
+    arrows = tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
     story = scene.story_selection.pictured or trace_replay_progress(scene)[0]
-    if (
-        location is not None
-        and story is not None
-        and story.key not in ("", key_in_facts(location.key))
-    ):
+    if location and story and story.key not in ("", key_in_facts(location.key)):
         # In colour, these arrows would seem to belong to the key that is marked.
         arrows = tuple(arrow._replace(role="faint") for arrow in arrows)
         entries += [[("▶", "faint"), (" another key", "muted")]] if arrows else []
@@ -167,10 +165,6 @@ def paint_border(
         status_role=summary.status_role,
         legend=entries,
     )
-
-
-def _arrows(scene: Scene) -> tuple[Arrow, ...]:
-    return tuple(Arrow(a.source, a.target, a.label, a.role, a.lost) for a in shown_arrows(scene))
 
 
 def paint_picture(
@@ -208,10 +202,7 @@ def paint_picture(
     )
     if ring and scene.compared_key and (other := locate_key(scene.view, ring, scene.compared_key)):
         drawing = drawing._replace(second_pin=_pin(ring, other, box))
-    picture = draw_cluster(drawing, box.width, box.height)
-    frame.paste(picture, box.x, box.y)
-    for hit in picture.hits:
-        frame.hit(box.x + hit.x, box.y + hit.y, hit.width, hit.height, hit.target)
+    paste_with_click_targets(frame, draw_cluster(drawing, box.width, box.height), box.x, box.y)
 
 
 # --- the band, the title and the legend ---------------------------------------------------------------
@@ -232,13 +223,10 @@ def summarise(scene: Scene) -> ClusterSummary:
     summary = _SUMMARIES.of(
         (ring, health, move), choices, lambda: _summarise_ring(scene, ring, health, move)
     )
-    if summary.status_role in ("warn", "bad") and _is_new_cluster(scene):
+    is_unexplained = summary.status_role in ("warn", "bad") and not scene.view.incidents
+    if is_unexplained and cluster_state(scene.view, scene.now) == "STARTING":
         return _as_starting(scene, summary, health)
     return summary
-
-
-def _is_new_cluster(scene: Scene) -> bool:
-    return not scene.view.incidents and cluster_state(scene.view, scene.now) == "STARTING"
 
 
 def _as_starting(scene: Scene, summary: ClusterSummary, health: RingHealth) -> ClusterSummary:
@@ -255,7 +243,7 @@ def _summarise_ring(
 ) -> ClusterSummary:
     by_node = ring_state(scene).owned
     owned = by_node.get(scene.selected) if scene.selected and move is None else None
-    shaped = not scene.colour or scene.glyphs == "ascii"
+    shaped = uses_shapes(scene)
     arcs, lit = partition_arcs(health.partitions, owned, shaped)
     entries = health_legend_entries(ring, health, shaped, highlighted=lit)
     status, role = _ring_status(scene, ring, health)
@@ -271,7 +259,9 @@ def _summarise_ring(
         rest = (entry for entry in entries[1:] if entry.partitions)
         entries = (LegendEntry(Arc("accent"), len(move.partitions), *moved), *rest)
         if role != "bad":
-            status, role = _move_status(move), "accent"
+            changes = (move.joined, "joined"), (move.left, "removed")
+            text = ", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)
+            status, role = [text], "accent"
     if lit and owned is not None and scene.selected is not None:
         name = shorten(scene.selected, 12)
         if role == "good":
@@ -296,9 +286,8 @@ def _summarise_ring(
     )
 
 
-def _move_status(move: RingMove) -> list[str]:
-    changes = (move.joined, "joined"), (move.left, "removed")
-    return [", ".join(f"{joined(names, 2)} {verb}" for names, verb in changes if names)]
+def uses_shapes(scene: Scene) -> bool:
+    return not scene.colour or scene.glyphs == "ascii"
 
 
 def ring_segments(
@@ -321,10 +310,8 @@ def ring_segments(
             note = [(segment.mark, INVERTED.fg), (" = new first replica", "muted")]
         elif move is None and first == selected:
             segment = segment._replace(ink=SELECTED_MARK)
-        note = note or [
-            (segment.mark, "title"),
-            (f" first replica is {shorten(first, 12)}", "muted"),
-        ]
+        if note is None:
+            note = [(segment.mark, "title"), (f" first replica is {shorten(first, 12)}", "muted")]
         segments.append(segment)
     return tuple(segments), note
 
@@ -335,7 +322,7 @@ def _arc(
     use_shapes: bool,
     *,
     calm: bool = False,
-    light: str = "selection",
+    light: ColourRole = "selection",
 ) -> Arc:
     """Return the drawing style of a partition. `highlighted` is None unless a node's partitions are
     highlighted.
@@ -357,7 +344,7 @@ def partition_arcs(
     partitions: tuple[Health, ...],
     owned: frozenset[int] | None,
     use_shapes: bool,
-    light: str = "selection",
+    light: ColourRole = "selection",
 ) -> tuple[tuple[Arc, ...], bool]:
     """Return the drawing style of each partition, and whether the partitions in `owned` are
     highlighted.
@@ -405,7 +392,7 @@ def health_legend_entries(
     )
 
 
-def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> tuple[list[str], str]:
+def _ring_status(scene: Scene, ring: RingTable, health: RingHealth) -> StyledVariants:
     glyphs = SETS[scene.glyphs]
     critical = health.partitions.count(Health.CRITICAL)
     degraded = health.partitions.count(Health.DEGRADED)
@@ -432,20 +419,18 @@ def _summarise_members(scene: Scene, state: RingState) -> ClusterSummary:
     nodes = counted(len(state.states), "node")
     kind = engine.engine if engine else _ARCHITECTURES.get(architecture_of(view), "")
     subtitles = [f"{nodes}, {kind}" if engine is None else f"{nodes} of {kind}"] if kind else []
-    unwell = sum(condition != "up" for condition in state.conditions.values())
+    unhealthy = sum(condition != "up" for condition in state.conditions.values())
     if len(masters) > 1:
         status, role = f"{glyphs.dead} {len(masters)} {word}s", "bad"
     elif state.membership.network_groups:
         status, role = f"{glyphs.dead} {len(state.membership.network_groups)} sides", "bad"
     elif masters:
-        status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unwell else "good"
+        status, role = f"{word} {shorten(masters[0], 14)}", "warn" if unhealthy else "good"
     elif has_masters(scene):
         status, role = f"{glyphs.dead} no {word}", "bad"
-    elif unwell:
-        status, role = (
-            f"{glyphs.suspect} {len(state.states) - unwell} of {len(state.states)} up",
-            "warn",
-        )
+    elif unhealthy:
+        total = len(state.states)
+        status, role = f"{glyphs.suspect} {total - unhealthy} of {total} up", "warn"
     else:
         status, role = f"{glyphs.yes} all up" if state.states else "", "good"
     return ClusterSummary("Cluster", [*subtitles, nodes], [status], role)
@@ -546,12 +531,11 @@ def drawing_sides(state: RingState) -> list[list[NodeId]]:
     if state.table is not None and state.table.led:  # Nodes sit beside the range that they store.
         owned, end = partitions_by_node(state.table), state.table.partitions
         names.sort(key=lambda name: min(owned.get(name, ()), default=end))
-    side_of = {
-        name: index for index, side in enumerate(state.membership.network_groups) for name in side
-    }
+    groups = state.membership.network_groups
+    side_of = {name: index for index, side in enumerate(groups) for name in side}
     if not side_of:
         return [names]
-    smallest = len(state.membership.network_groups) - 1
+    smallest = len(groups) - 1
     sides: dict[int, list[NodeId]] = {}
     for name in names:
         sides.setdefault(side_of.get(name, smallest), []).append(name)

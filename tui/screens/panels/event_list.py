@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan
 from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene, clock
@@ -36,19 +36,13 @@ def merged_event_rows(scene: Scene) -> list[EventRow]:
     while end and events[end - 1].at > scene.now:
         end -= 1
 
-    sampled = scene.view.sample is not None
+    sampled, by_user = scene.view.sample is not None, user_injects_faults(scene)
 
     def merge() -> list[EventRow]:
         lines = filtered_lines(scene, (e for e in events[:end] if scene.filter or not e.upkeep))
-        return merge_lines(
-            lines, scene.view.nodes, by_user=user_injects_faults(scene), sampled=sampled
-        )
+        return merge_lines(lines, scene.view.nodes, by_user=by_user, sampled=sampled)
 
-    return _ROWS.get(
-        events,
-        (end, scene.filter, user_injects_faults(scene), len(scene.view.nodes), sampled),
-        merge,
-    )
+    return _ROWS.get(events, (end, scene.filter, by_user, len(scene.view.nodes), sampled), merge)
 
 
 def format_time_offset(at_us: int, origin_us: int) -> str:
@@ -62,18 +56,11 @@ def format_time_offset(at_us: int, origin_us: int) -> str:
     return f"+{offset / 1e6:.{digits}f} s"
 
 
-def _event_symbol_and_colour(glyphs: Glyphs, row: EventRow) -> tuple[str, str]:
+def _event_symbol_and_colour(glyphs: Glyphs, row: EventRow) -> StyledSpan:
     if row.kind == "probe":
         return glyphs.silent, "muted"
-    match row.tone:
-        case "good":
-            return glyphs.yes, "good"
-        case "warn":
-            return glyphs.suspect, "warn"
-        case "bad":
-            return glyphs.dead, "bad"
-        case "plain" | "muted":
-            return glyphs.alive, "faint"
+    symbol = {"good": glyphs.yes, "warn": glyphs.suspect, "bad": glyphs.dead}.get(row.tone)
+    return (symbol, row.tone) if symbol else (glyphs.alive, "faint")
 
 
 def paint_rows(

@@ -6,6 +6,7 @@ configuration, such as the delay before a dead node leaves the ring.
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -15,6 +16,7 @@ from cluster.analysis.incidents.model import StageName
 from cluster.config import PROFILES, Config
 from cluster.values.members import MemberState, NodeId, natural_order
 from tui.scene import Scene
+from tui.screens.panels.event_list import user_injects_faults
 from tui.status.health.findings import assess_health
 from tui.status.state.agreement import Agreement, agreement, is_live
 from tui.status.state.coverage import common_ring, gone, refuses_writes, side_ring
@@ -23,7 +25,7 @@ from tui.status.state.placement import owned_partitions, partitions_by_node, str
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import engine_info, nodes_not_replicating, traits_of
 from tui.status.text.external_systems import remedies
-from tui.view.format import counted, duration, joined, with_verb
+from tui.view.format import counted, duration, joined, singular_or_plural, with_verb
 from tui.view.memo import IdentityCache
 from tui.view.model import Belief, NodeView
 
@@ -33,11 +35,8 @@ _SEE_DIAGNOSIS: Final = "see the Diagnosis panel"
 
 def reported_config(scene: Scene) -> Config | None:
     """Return the configuration profile that the nodes report."""
-    names = [node.profile for node in scene.view.nodes.values() if node.profile]
-    for known, config in PROFILES.items():
-        if names and known == names[0]:
-            return config
-    return None
+    profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
+    return next((config for name, config in PROFILES.items() if name == profile), None)
 
 
 RECONNECTED: Final = "once reconnected"
@@ -85,6 +84,8 @@ class Forecast(Struct, frozen=True):
         return f"{self.when}: {self.what}"
 
 
+TimedForecast = tuple[int, Forecast]
+"""A forecast, preceded by the time by which it is sorted."""
 _FORECASTS: Final[IdentityCache[list[Forecast]]] = IdentityCache(2)
 
 
@@ -98,14 +99,6 @@ class _PendingRemoval(NamedTuple):
     """Number of the node's replicas that other nodes take over."""
 
 
-class _SuspectedNode(NamedTuple):
-    """A running node that is suspected, with the start and the deadline of the suspicion."""
-
-    name: NodeId
-    since: int
-    at: int
-
-
 def upcoming_events(scene: Scene) -> list[Forecast]:
     """Return the expected events, soonest first. Events without a time come last."""
     key = scene.now, scene.can_inject_faults, scene.takes_keys
@@ -113,7 +106,7 @@ def upcoming_events(scene: Scene) -> list[Forecast]:
 
 
 def _compute_forecasts(scene: Scene) -> list[Forecast]:
-    view, now = scene.view, scene.now
+    view, now, later = scene.view, scene.now, scene.now + _UNSCHEDULED_US
     membership = agreement(view, now)
     due = [
         *_network_fault_forecasts(scene),
@@ -124,15 +117,12 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
     if engine_info(view) is not None:
         repairs = remedies(view, split=bool(membership.sides))
         due += [
-            (now + _UNSCHEDULED_US + n, Forecast(*item, short=_SEE_DIAGNOSIS))
-            for n, item in enumerate(repairs)
+            (at, Forecast(*item, short=_SEE_DIAGNOSIS)) for at, item in enumerate(repairs, later)
         ]
     elif membership.sides and architecture_of(view) == "masterless":
         both = "both" if len(membership.sides) == 2 else "all"
         condition = SAME_SECRET if assess_health(view, now).alarm("secrets-differ") else RECONNECTED
-        due.append(
-            (now + _UNSCHEDULED_US, Forecast(condition, f"{both} sides exchange their writes"))
-        )
+        due.append((later, Forecast(condition, f"{both} sides exchange their writes")))
     filling: dict[tuple[str, bool], list[NodeView]] = {}
     """The nodes that are receiving partitions, by what they wait for and whether their disks reject
     writes.
@@ -142,90 +132,61 @@ def _compute_forecasts(scene: Scene) -> list[Forecast]:
             obstacle = node.waiting_on, refuses_writes(node, now)
             filling.setdefault(obstacle, []).append(node)
     for (reason, refused), nodes in filling.items():
-        verb = "copies" if len(nodes) == 1 else "copy"
         unit = "more partition" if len(nodes) == 1 else "more replica"
         count = counted(sum(node.filling for node in nodes), unit)
         names = [node.name for node in nodes]
-        event = f"{joined(names)} {verb} {count}"
+        event = f"{with_verb(names, 'copies', 'copy')} {count}"
         if reason and not refused:
             event = f"{with_verb(names, 'is', 'are')} waiting for {reason} before copying {count}"
-        due.append(
-            (now + _UNSCHEDULED_US, Forecast(WRITABLE, event))
-            if refused
-            else (now, Forecast("now", event))
-        )
+        due.append((later, Forecast(WRITABLE, event)) if refused else (now, Forecast("now", event)))
     due += _hint_delivery_forecasts(scene, membership)
     return [item for _, item in sorted(due, key=lambda pair: (pair[0], pair[1].text))]
 
 
-def _network_fault_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
+def _network_fault_forecasts(scene: Scene) -> list[TimedForecast]:
     """Return forecast entries for injected packet loss and delays. These faults last until an
     operator stops them.
     """
     faults = scene.view.casebook.lives.faults
     late = sorted({f.subject for f in faults if f.kind == "delay"}, key=natural_order)
     lossy = sorted({f.subject for f in faults if f.kind == "loss"}, key=natural_order)
-    due: list[Forecast] = []
+    effects: dict[str, str] = {}
     if lossy:
-        subject = (
-            "packets" if len(lossy) == len(scene.view.nodes) else f"packets of {joined(lossy)}"
-        )
-        hint = " (:lose nothing stops it)" if scene.can_inject_faults and scene.takes_keys else ""
-        due.append(
-            Forecast(
-                UNTIL_STOPPED[scene.can_inject_faults],
-                f"{subject} are dropped on purpose{hint}",
-                short=f"{subject} are dropped",
-            )
-        )
+        owners = "" if len(lossy) == len(scene.view.nodes) else f" of {joined(lossy)}"
+        effects[":lose"] = f"packets{owners} are dropped"
     if late:
-        delayed = f"packets from {joined(late)} are delayed"
-        hint = (
-            f" (:slow {late[0]} nothing stops it)"
-            if scene.can_inject_faults and scene.takes_keys
-            else ""
-        )
-        due.append(
-            Forecast(
-                UNTIL_STOPPED[scene.can_inject_faults], f"{delayed} on purpose{hint}", short=delayed
-            )
-        )
-    return [(0, item) for item in due]
+        effects[f":slow {late[0]}"] = f"packets from {joined(late)} are delayed"
+    when, due = UNTIL_STOPPED[scene.can_inject_faults], list[TimedForecast]()
+    for command, effect in effects.items():
+        hint = f" ({command} nothing stops it)" if user_injects_faults(scene) else ""
+        due.append((0, Forecast(when, f"{effect} on purpose{hint}", short=effect)))
+    return due
 
 
 _BACK: Final = {"copies-missing": "its replicas are brought up to date"}
 """The result of restarting a node, by the code of the finding that it resolves."""
 
 
-def _failover_forecasts(scene: Scene) -> list[tuple[int, Forecast]]:
+def _failover_forecasts(scene: Scene) -> list[TimedForecast]:
     """Return forecast entries for replacing failed masters. An entry is either a pending election
     or a restart that an operator must perform.
     """
     view, now = scene.view, scene.now
     if traits_of(view.nodes).fixed_owners:
         return []
-    start = {name: trouble.code for trouble in view.troubles for name in trouble.must_start}
+    start = {name: finding.code for finding in view.troubles for name in finding.must_start}
     table = common_ring(view.nodes, now)
     result = "its slots are served again, from" if table and table.slots else "it rejoins with"
+    outcome = f"{result} the data on its disk"
     due = [
-        (
-            now + _UNSCHEDULED_US,
-            Forecast(
-                f"once {name} is back",
-                _BACK.get(code, f"{result} the data on its disk"),
-            ),
-        )
+        (now + _UNSCHEDULED_US, Forecast(f"once {name} is back", _BACK.get(code, outcome)))
         for name, code in sorted(start.items())
-        if not any(trouble.outlook and name in trouble.must_start for trouble in view.troubles)
+        if not any(finding.outlook and name in finding.must_start for finding in view.troubles)
     ]
     for incident in view.incidents:
         promoted = incident.stage("promoted")
-        if (
-            not incident.ended
-            and promoted.began
-            and promoted.open
-            and incident.subject not in start
-        ):
+        is_electing = not incident.ended and promoted.began and promoted.open
+        if is_electing and incident.subject not in start:
             due.append((now, Forecast("now", f"a replica of {incident.subject} is elected")))
     refused = {n for t in view.troubles if t.code == "queries-refused" for n in t.nodes}
     due += [
@@ -244,11 +205,8 @@ def _reported_states(scene: Scene, membership: Agreement, name: NodeId) -> dict[
     If that node is actually running, only reports that it is suspect or dead are returned, and only
     until the node refutes them.
     """
-    beliefs = {
-        n: scene.view.nodes[n].beliefs.get(name)
-        for n in membership.suspicions.get(name, membership.observers)
-    }
-    return {n: belief for n, belief in beliefs.items() if belief is not None}
+    observers = membership.suspicions.get(name, membership.observers)
+    return {n: belief for n in observers if (belief := scene.view.nodes[n].beliefs.get(name))}
 
 
 def _side_of(membership: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeId, ...]:
@@ -260,13 +218,13 @@ def _side_of(membership: Agreement, accusers: tuple[NodeId, ...]) -> tuple[NodeI
     return next((side for side in membership.network_groups if {*accusers} <= {*side}), accusers)
 
 
-def _death_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _death_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
     """Forecast when each suspected node will be declared dead. If the node is still running, also
     name the nodes that will declare it dead.
     """
     now = scene.now
-    due: list[tuple[int, Forecast]] = []
-    accused: dict[tuple[NodeId, ...], list[_SuspectedNode]] = {}
+    due: list[TimedForecast] = []
+    accused: dict[tuple[NodeId, ...], dict[NodeId, Belief]] = {}
     for name in membership.subjects:
         beliefs = _reported_states(scene, membership, name).values()
         suspected = [b for b in beliefs if b.state is MemberState.SUSPECT and b.deadline]
@@ -274,25 +232,21 @@ def _death_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, For
             continue
         first = min(suspected, key=lambda belief: belief.deadline)
         if by := membership.suspicions.get(name):
-            item = _SuspectedNode(name, first.since, first.deadline)
-            accused.setdefault(_side_of(membership, by), []).append(item)
+            accused.setdefault(_side_of(membership, by), {})[name] = first
             continue
         event = f"{name} is declared dead, unless it responds"
         timed = _countdown_forecast(now, first.since, first.deadline, event)
         due.append((first.deadline, replace(timed, stage="dead", nodes=(name,))))
-    for by, names in accused.items():
-        soonest = min(names, key=lambda item: item.at)
-        verb = "declares" if len(by) == 1 else "declare"
-        answer = "it responds" if len(names) == 1 else "they respond"
-        subject = joined([item.name for item in names])
-        event = f"{joined(by)} {verb} {subject} dead, unless {answer}"
-        timed = _countdown_forecast(now, soonest.since, soonest.at, event)
-        short, subjects = f"{joined(by)} {verb} {subject} dead", tuple(item.name for item in names)
-        due.append((soonest.at, replace(timed, short=short, stage="dead", nodes=subjects)))
+    for by, suspicions in accused.items():
+        first, names = min(suspicions.values(), key=lambda b: b.deadline), tuple(suspicions)
+        short = f"{with_verb(by, 'declares', 'declare')} {joined(names)} dead"
+        event = f"{short}, unless {singular_or_plural(names, 'it responds', 'they respond')}"
+        timed = _countdown_forecast(now, first.since, first.deadline, event)
+        due.append((first.deadline, replace(timed, short=short, stage="dead", nodes=names)))
     return due
 
 
-def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
     """Forecast when dead nodes will be removed from the ring. In a network split, each side removes
     all nodes of the other side together.
     """
@@ -317,7 +271,7 @@ def _ring_removal_forecasts(scene: Scene, membership: Agreement) -> list[tuple[i
         group = side if membership.network_groups else (name,)
         at = since + config.membership.evict_after_us
         leaving.setdefault(group, []).append(_PendingRemoval(name, since, at, copies))
-    due = [_removal_forecast(scene, membership, whose, each) for whose, each in leaving.items()]
+    due = [_removal_forecast(scene, group, each) for group, each in leaving.items()]
     if half_gone and not membership.network_groups:
         ring = common_ring(scene.view.nodes, scene.now)
         has_spare = ring is not None and len(ring.members) > ring.replicas
@@ -333,51 +287,41 @@ def _sees_majority(scene: Scene, membership: Agreement, observer: NodeId) -> boo
     node = scene.view.nodes[observer]
     members = node.ring.members if node.ring is not None else ()
     side = next((side for side in membership.network_groups if observer in side), None)
-    alive = {n for n, belief in node.beliefs.items() if belief.state is MemberState.ALIVE} | {
-        observer
-    }
-    here = [n for n in members if n in alive and (side is None or n in side)]
+    alive = {n for n, belief in node.beliefs.items() if belief.state is MemberState.ALIVE}
+    here = [n for n in members if (n in alive or n == observer) and (side is None or n in side)]
     return not members or 2 * len(here) > len(members)
 
 
-def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[tuple[int, Forecast]]:
+def _hint_delivery_forecasts(scene: Scene, membership: Agreement) -> list[TimedForecast]:
     """Forecast when the stored hints will be delivered to their target nodes."""
-    waiting: dict[NodeId, int] = {}
-    across: dict[NodeId, int] = {}
+    waiting, across = Counter[NodeId](), Counter[NodeId]()
+    sides = membership.network_groups
     cuts = [{*link} for link in one_way_cuts(scene.view)]  # A delivery needs both directions.
     for node in scene.view.nodes.values():
         if not is_live(node, scene.now):
             continue
-        reached = next(
-            (s for s in membership.network_groups if node.name in s), membership.observers
-        )
+        reached = next((s for s in sides if node.name in s), membership.observers)
         for depth in node.hints:
-            is_split_off = membership.network_groups and depth.target not in reached
-            deliverable = across if is_split_off or {node.name, depth.target} in cuts else waiting
-            deliverable[depth.target] = deliverable.get(depth.target, 0) + depth.count
+            is_split_off = sides and depth.target not in reached
+            counts = across if is_split_off or {node.name, depth.target} in cuts else waiting
+            counts[depth.target] += depth.count
     deliverable: dict[NodeId, int] = {}
     refused: dict[NodeId, int] = {}
     for name in list(waiting):
         if membership.suspicions.get(name):
-            across[name] = across.get(name, 0) + waiting.pop(name)
+            across[name] += waiting.pop(name)
         elif _can_receive_hints(scene, membership, name):
             full = refuses_writes(scene.view.nodes[name], scene.now)
             (refused if full else deliverable)[name] = waiting.pop(name)
-    due = [
-        _hint_destination_forecast(scene, membership, target, count)
-        for target, count in waiting.items()
-    ]
+    due = [_hint_destination_forecast(scene, target, count) for target, count in waiting.items()]
     for at, when, counts in (
         (scene.now, "now", deliverable),
         (scene.now + _UNSCHEDULED_US, RECONNECTED, across),
         (scene.now + _UNSCHEDULED_US, WRITABLE, refused),
     ):
         if counts:
-            verb = "receives" if len(counts) == 1 else "receive"
-            subject = joined(sorted(counts, key=natural_order))
-            due.append(
-                (at, Forecast(when, f"{subject} {verb} {counted(sum(counts.values()), 'hint')}"))
-            )
+            subject = with_verb(sorted(counts, key=natural_order), "receives", "receive")
+            due.append((at, Forecast(when, f"{subject} {counted(sum(counts.values()), 'hint')}")))
     return due
 
 
@@ -398,13 +342,11 @@ def _countdown_forecast(now: int, started_at: int, at: int, event: str) -> Forec
     )
 
 
-def _hint_destination_forecast(
-    scene: Scene, membership: Agreement, target: NodeId, count: int
-) -> tuple[int, Forecast]:
+def _hint_destination_forecast(scene: Scene, target: NodeId, count: int) -> TimedForecast:
     """Forecast when the hints stored for an unreachable node will be delivered, and to which nodes."""
-    now, node, state = scene.now, scene.view.nodes.get(target), membership.state(target)
+    now, node = scene.now, scene.view.nodes.get(target)
     hints = counted(count, "hint")
-    if state in (MemberState.REMOVED, MemberState.LEFT):
+    if agreement(scene.view, now).state(target) in (MemberState.REMOVED, MemberState.LEFT):
         verb = "goes" if count == 1 else "go"
         return now, Forecast("now", f"{hints} for {target} {verb} to the new replicas")
     user = target if node is not None and node.process == "gone" else None
@@ -431,13 +373,11 @@ def _count_replicas_to_rebuild(scene: Scene, name: NodeId, excluded: tuple[NodeI
     return len(owned_partitions(scene.view, ring, membership).get(name, ()))
 
 
-def _count_without_source(
-    scene: Scene, membership: Agreement, names: list[NodeId], side: tuple[NodeId, ...]
-) -> int:
+def _count_without_source(scene: Scene, names: list[NodeId], side: tuple[NodeId, ...]) -> int:
     """Count the partitions of the nodes `names` that have no replica to copy from. In a split, the
     replica must be on `side`.
     """
-    view = scene.view
+    view, membership = scene.view, agreement(scene.view, scene.now)
     ring = side_ring(view.nodes, side if membership.network_groups else (*view.nodes,), scene.now)
     owned = partitions_by_node(ring) if ring is not None else {}
     paused = (name for name, node in view.nodes.items() if node.process == "paused")
@@ -449,11 +389,8 @@ def _count_without_source(
 
 
 def _removal_forecast(
-    scene: Scene,
-    membership: Agreement,
-    dead_nodes: tuple[NodeId, ...],
-    removals: list[_PendingRemoval],
-) -> tuple[int, Forecast]:
+    scene: Scene, dead_nodes: tuple[NodeId, ...], removals: list[_PendingRemoval]
+) -> TimedForecast:
     """Return the forecast for removing a group of dead nodes from the ring. The forecast gives the
     time and says where their replicas will be rebuilt.
     """
@@ -461,11 +398,11 @@ def _removal_forecast(
     count = sum(item.copies for item in removals)
     replicas, one = counted(count, "replica"), len(removals) == 1
     event = short = f"{joined(names)} {'leaves' if one else 'leave'} the ring"
-    if lost := _count_without_source(scene, membership, names, dead_nodes):
+    if lost := _count_without_source(scene, names, dead_nodes):
         partitions = counted(lost, "partition")
         short = f"{event}; {partitions} can't be rebuilt"
         event = f"{event}, but {partitions} can't be rebuilt, because no replica is reachable"
-    elif membership.network_groups:
+    elif agreement(scene.view, scene.now).network_groups:
         event = short = f"{event} of {joined(dead_nodes)}"
         if count:
             event = f"{joined(dead_nodes)} take over the {replicas} of {joined(names)}"

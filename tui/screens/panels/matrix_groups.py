@@ -16,7 +16,7 @@ from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.parts import state_glyph
-from tui.status.state.agreement import Agreement
+from tui.status.state.agreement import Agreement, agreement
 from tui.view.format import age, counted, listed
 from tui.view.text_width import text_width
 
@@ -77,7 +77,7 @@ def paint_grouped_matrix(frame: Frame, scene: Scene, box: Box, membership: Agree
         label = first_fitting([f"{row[0]}–{row[-1]}"] * (len(row) > 1), _LABEL_WIDTH - 1)
         label = label or fit(row[0] + "…" * (len(row) > 1), _LABEL_WIDTH - 1)
         frame.text(box.x, y, label, "selection" if scene.selected in row else "title", bold=True)
-        _paint_cells(frame, scene, Box(x, y, step, 1), row, groups, membership)
+        _paint_cells(frame, scene, Box(x, y, step, 1), row, groups)
         since = min((at for name in row if (at := membership.stale_since(name))), default=0)
         frame.right(
             right, y, age(scene.now - since) if since else "–", "warn" if since else "faint"
@@ -102,14 +102,9 @@ def _group_size_captions(scene: Scene, groups: NodeGroups) -> list[str]:
 
 
 def _paint_cells(
-    frame: Frame,
-    scene: Scene,
-    first_cell: Box,
-    row_nodes: tuple[NodeId, ...],
-    groups: NodeGroups,
-    membership: Agreement,
+    frame: Frame, scene: Scene, first_cell: Box, row_nodes: tuple[NodeId, ...], groups: NodeGroups
 ) -> None:
-    glyphs = SETS[scene.glyphs]
+    glyphs, membership = SETS[scene.glyphs], agreement(scene.view, scene.now)
     differing = {
         name
         for observer in row_nodes
@@ -151,9 +146,6 @@ def summarize_unhealthy_nodes(membership: Agreement, width: int) -> StyledText:
         if subject.majority is not None and subject.majority.state is not MemberState.ALIVE:
             by_state.setdefault(subject.majority.state.name.lower(), []).append(name)
     states = "; ".join(f"{listed(names)} {word}" for word, names in by_state.items())
-    text = (
-        f"majority view: {states or 'all nodes alive'}"
-        if membership.observers
-        else "no node reports"
-    )
+    majority = f"majority view: {states or 'all nodes alive'}"
+    text = majority if membership.observers else "no node reports"
     return [(fit(text, width), "warn" if states else "muted")]

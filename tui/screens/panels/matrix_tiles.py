@@ -6,13 +6,13 @@ from string import ascii_letters
 from typing import Final, NamedTuple
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import ColourRole, Frame, StyledText, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.screens.panels.matrix_groups import paint_grouped_matrix
 from tui.screens.panels.members_table import followed_master_cell
-from tui.screens.panels.parts import paint_master_mark, state_glyph
+from tui.screens.panels.parts import node_name_colour, paint_master_mark, state_glyph
 from tui.status.state.agreement import Agreement, agreement, disagrees_with_majority
 from tui.status.state.coverage import has_left
 from tui.status.state.masters import architecture_of
@@ -93,7 +93,7 @@ def paint_matrix_panel(frame: Frame, scene: Scene, box: Box) -> None:
     labels = node_labels(scene, grid.tiles_x - grid.left - (3 if grid.follows_x else 1))
     for row, node in enumerate(scene.view.nodes.values()):
         y = grid.top + 1 + row * grid.step_y
-        _paint_row(frame, scene, grid, y, node, labels[node.name], membership)
+        _paint_row(frame, scene, grid, y, node, labels[node.name])
         frame.hit(inner.x, y, inner.width, grid.step_y, node.name)
     _paint_totals(frame, scene, grid, membership)
 
@@ -121,7 +121,7 @@ def _fit_matrix_geometry(scene: Scene, box: Box) -> _Grid | None:
     )
 
 
-def _agreement_status(scene: Scene, membership: Agreement) -> tuple[list[str], str]:
+def _agreement_status(scene: Scene, membership: Agreement) -> StyledVariants:
     if membership.sides:
         sides = " | ".join(listed(side, 4) for side in membership.sides)
         return [f"split: {sides}", f"split: {len(membership.sides)} sides", "split"], "bad"
@@ -164,7 +164,14 @@ def _legend(scene: Scene, membership: Agreement, *, tiled: bool) -> list[StyledT
 
 
 def _paint_centred(
-    frame: Frame, grid: _Grid, column: int, y: int, text: str, role: str, *, bold: bool = False
+    frame: Frame,
+    grid: _Grid,
+    column: int,
+    y: int,
+    text: str,
+    role: ColourRole,
+    *,
+    bold: bool = False,
 ) -> None:
     x = grid.tiles_x + column * grid.step_x + (grid.tile_width - text_width(text)) // 2
     frame.text(x, y, text, role, bold=bold)
@@ -174,23 +181,15 @@ def _paint_headings(frame: Frame, scene: Scene, grid: _Grid) -> None:
     frame.text(grid.left, grid.top, "view of" if grid.roomy else "view", "muted")
     labels = node_labels(scene, grid.step_x - 1)
     for column, name in enumerate(scene.view.nodes):
-        role = "selection" if name == scene.selected else "title"
+        role = node_name_colour(scene, name)
         _paint_centred(frame, grid, column, grid.top, labels[name], role, bold=True)
     if grid.follows_x:
         frame.text(grid.follows_x, grid.top, "follows", "muted")
     frame.right(grid.right, grid.top, "agrees with" if grid.roomy else "agrees", "muted")
 
 
-def _paint_row(
-    frame: Frame,
-    scene: Scene,
-    grid: _Grid,
-    y: int,
-    node: NodeView,
-    label: str,
-    membership: Agreement,
-) -> None:
-    middle = y + (grid.step_y - 1) // 2
+def _paint_row(frame: Frame, scene: Scene, grid: _Grid, y: int, node: NodeView, label: str) -> None:
+    membership, middle = agreement(scene.view, scene.now), y + (grid.step_y - 1) // 2
     reporting, selected = node.name in membership.observers, node.name == scene.selected
     x = grid.left + (2 if grid.follows_x else 0)
     if selected:

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from cluster.values.members import UNKNOWN_ADDRESS, NodeId
 from tui.draw.axis import TimeAxis
-from tui.draw.frame import Frame, Ink, Jump, StyledText, ink_at, ink_index
+from tui.draw.frame import ColourRole, Frame, Ink, Jump, StyledSpan, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, first_fitting
 from tui.draw.sparkline import paint_spark, spark
 from tui.glyphs import SETS
@@ -96,17 +96,14 @@ def _truncate_start(name: str, width: int) -> str:
     return name if text_width(name) <= width else f"…{clip_end(name, width - 1)}"
 
 
-def followed_master_cell(scene: Scene, node: NodeView) -> tuple[str, str]:
+def followed_master_cell(scene: Scene, node: NodeView) -> StyledSpan:
     """Return a table cell that names a node's current master and election term. The result is the
     text and its colour role.
     """
     text = master_label_of(node)
     if not is_live(node, scene.now):
         return "–" if node.process == "gone" else text, "faint"
-    return (
-        text,
-        "crown" if node.rule.leads else "" if node.rule.master else "bad",
-    )
+    return text, "crown" if node.rule.leads else "" if node.rule.master else "bad"
 
 
 def state_label(members: Members, name: NodeId) -> StyledText:
@@ -204,20 +201,14 @@ def _replica_count_cell(members: Members, node: NodeView) -> StyledText:
     return [(f"{members.replicas.get(node.name, 0):,}", "" if state.healthy else state.role)]
 
 
-def _make_count_formatter(value: Callable[[NodeView], int], role: str) -> Callable[..., StyledText]:
-    """Return a function that formats a node's reported count as a table cell. A count above zero
-    gets the colour `role`.
-    """
-
-    def format_count_cell(members: Members, node: NodeView) -> StyledText:
-        if not is_live(node, members.scene.now):
-            return [("–", "faint")]
-        count = value(node)
-        return [
-            (f"{count:,}" if count < 100_000 else short_number(count), role if count else "faint")
-        ]
-
-    return format_count_cell
+def _count_cell(
+    count_of: Callable[[NodeView], int], role: ColourRole, members: Members, node: NodeView
+) -> StyledText:
+    """Format a count that a node reports. A count above zero gets the colour `role`."""
+    if not is_live(node, members.scene.now):
+        return [("–", "faint")]
+    count = count_of(node)
+    return [(f"{count:,}" if count < 100_000 else short_number(count), role if count else "faint")]
 
 
 def _last_heard_cell(members: Members, node: NodeView) -> StyledText:
@@ -251,11 +242,11 @@ def _applicable_columns(members: Members, width: int) -> Iterator[_Column]:
     if members.replicas and engine_info(view) is None:
         yield _Column("replicas", _replica_count_cell, "ring")
     if reports(view, "hints") and kind == "masterless":
-        yield _Column("hints", _make_count_formatter(hint_count, "warn"), "node")
+        yield _Column("hints", partial(_count_cell, hint_count, "warn"), "node")
     if reports(view, "hints") and kind == "primary":
-        yield _Column("queue", _make_count_formatter(lambda node: node.queue, "warn"), "node")
+        yield _Column("queue", partial(_count_cell, lambda node: node.queue, "warn"), "node")
     if reports(view, "keys"):
-        yield _Column("   keys", _make_count_formatter(lambda node: node.keys, ""))
+        yield _Column("   keys", partial(_count_cell, lambda node: node.keys, ""))
     if reports(view, "heard"):
         yield _Column("last heard", _last_heard_cell)
     if reports(view, "latencies"):
@@ -277,13 +268,8 @@ def paint_table(frame: Frame, members: Members, box: Box, names: Sequence[NodeId
         paint_node_name(frame, members, node.name, box.x, y)
         paint_master_mark(frame, scene, box.x + members.name_width + 1, y, node)
         frame.runs(x, y, state_label(members, node.name))
-    x += (
-        max(
-            9 if engine_info(scene.view) is None else 0,
-            *(_width_of(state_label(members, name)) for name in names),
-        )
-        + 1
-    )
+    state_width = max(_width_of(state_label(members, name)) for name in names)
+    x += max(9 if engine_info(scene.view) is None else 0, state_width) + 1
     reserved = _HISTORY_MIN if engine_info(scene.view) is None else _DETAILS_MIN
     for index, column in enumerate(_applicable_columns(members, box.width)):
         cells = [column.cell(members, node) for node in nodes]
@@ -344,9 +330,7 @@ def _history_span_s(scene: Scene) -> int:
 
 def _rate(scene: Scene, node: NodeView) -> str:
     samples = recent_samples(node, scene.now) if is_live(node, scene.now) else []
-    return (
-        short_number(mean([operations_per_second(sample) for sample in samples])) if samples else ""
-    )
+    return short_number(mean(list(map(operations_per_second, samples)))) if samples else ""
 
 
 def _paint_rate_sparklines(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledVariants
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
@@ -15,6 +15,7 @@ from tui.screens.panels.ring_state import (
 )
 from tui.status.state.agreement import is_live
 from tui.view.format import counted, joined
+from tui.view.model import NodeView
 
 
 def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -37,11 +38,13 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         x = inner.x + label_width + 2
         frame.text(x, y, f"{node_state.glyph(scene.glyphs)} {node_state.label}", node_state.role)
         x += word_width + 4
-        variants, role = (
-            _role_text_and_colour(scene, name, labels)
-            if led
-            else _peer_text_and_colour(scene, name, labels)
-        )
+        node = scene.view.nodes.get(name)
+        if node is None or not is_live(node, scene.now):
+            variants, role = ["not reporting"], "faint"
+        elif led:
+            variants, role = _role_text_and_colour(scene, node, labels)
+        else:
+            variants, role = _peer_text_and_colour(node, labels)
         frame.text(x, y, first_fitting(variants, inner.right - x), role)
         frame.hit(inner.x, y, inner.width, 1, name)
     if len(names) < min(len(state.states), inner.height):
@@ -49,13 +52,8 @@ def paint_roles_panel(frame: Frame, scene: Scene, box: Box) -> None:
         frame.text(inner.x, inner.y + len(names), first_fitting([more], inner.width), "faint")
 
 
-def _role_text_and_colour(
-    scene: Scene, name: NodeId, labels: dict[str, str]
-) -> tuple[list[str], str]:
-    node, word = scene.view.nodes.get(name), master_term(scene)
-    if node is None or not is_live(node, scene.now):
-        return ["not reporting"], "faint"
-    rule = node.rule
+def _role_text_and_colour(scene: Scene, node: NodeView, labels: dict[str, str]) -> StyledVariants:
+    rule, word = node.rule, master_term(scene)
     if not rule.leads and not rule.master:
         return [f"has no {word}", f"no {word}"], "bad"
     master = scene.view.nodes.get(rule.master)
@@ -65,12 +63,7 @@ def _role_text_and_colour(
     return [f"{text}, term {rule.term}" if rule.term else text, text], "title" if rule.leads else ""
 
 
-def _peer_text_and_colour(
-    scene: Scene, name: NodeId, labels: dict[str, str]
-) -> tuple[list[str], str]:
-    node = scene.view.nodes.get(name)
-    if node is None or not is_live(node, scene.now):
-        return ["not reporting"], "faint"
+def _peer_text_and_colour(node: NodeView, labels: dict[str, str]) -> StyledVariants:
     beliefs = {peer: b.state for peer, b in node.beliefs.items() if b.state is not MemberState.LEFT}
     lost = [NodeId(labels.get(p, p)) for p, state in beliefs.items() if state > MemberState.ALIVE]
     text = f"sees {len(beliefs) - len(lost)} of {counted(len(beliefs), 'peer')}"

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.node_box import Condition
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS, GlyphSet
@@ -117,14 +117,8 @@ def paint_ownership(frame: Frame, scene: Scene, box: Box, marked: Location | Non
     has_two_rings = state.owned != partitions_by_node(ring)
     if has_two_rings and height < len(labels) + 2:  # The caption has no room.
         status = ["one ring per side"]
-    paint_panel(
-        frame,
-        box,
-        "Ownership",
-        subtitle="the ring, unrolled" if state.has_ring else "",
-        status=status,
-        legend=_legend(scene, ring, grid),
-    )
+    subtitle, legend = "the ring, unrolled" if state.has_ring else "", _legend(scene, ring, grid)
+    paint_panel(frame, box, "Ownership", subtitle=subtitle, status=status, legend=legend)
     if height < 2 or room < 8 or min(box.x, box.y) < 0:
         return
     members = [name for name in state.states if name in labels]
@@ -151,7 +145,7 @@ def _replica_symbol(glyphs: GlyphSet) -> str:
     return "=" if glyphs == "ascii" else "□"
 
 
-def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[list[tuple[str, str]]]:
+def _legend(scene: Scene, ring: RingTable, grid: _Grid) -> list[StyledText]:
     entries: list[tuple[str, str, str]] = []
     if ring.led:
         entries += [("■", "band", "master"), (_replica_symbol(scene.glyphs), "band", "replica")]
@@ -176,7 +170,7 @@ def _caption_variants(ring: RingTable, grid: _Grid, hidden: int) -> tuple[str, .
     )
 
 
-def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) -> tuple[str, str]:
+def _ownership_symbol(row: _Row, partitions: Collection[int], glyphs: GlyphSet) -> StyledSpan:
     """Return the symbol and the colour role that show whether a node stores a range of partitions."""
     owned = row.owned.intersection(partitions)
     if not owned:

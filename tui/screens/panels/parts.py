@@ -12,7 +12,7 @@ from functools import lru_cache
 from typing import Final
 
 from cluster.values.members import MemberState, NodeId
-from tui.draw.frame import Frame, Jump
+from tui.draw.frame import ColourRole, Frame, Jump, StyledSpan
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
 from tui.status.state.agreement import agreement
@@ -25,10 +25,8 @@ TONE_ROLE: Final = {"plain": "", "good": "good", "warn": "warn", "bad": "bad", "
 
 @lru_cache(maxsize=64)
 def _parse_filter_terms(filter_text: str) -> tuple[tuple[str, bool], ...]:
-    words = [
-        (word.removeprefix("!"), not word.startswith("!")) for word in filter_text.lower().split()
-    ]
-    return tuple((word, required) for word, required in words if word)
+    words = (word for word in filter_text.lower().split() if word != "!")
+    return tuple((word.removeprefix("!"), not word.startswith("!")) for word in words)
 
 
 def matches_filter(filter_text: str, text: str) -> bool:
@@ -73,10 +71,7 @@ def visible_names(names: list[NodeId], selected: NodeId | None, rows: int) -> li
     """
     if len(names) <= rows:
         return names
-    fitting = max(1, rows - 1)
-    at = names.index(selected) if selected is not None and selected in names else 0
-    start = min(max(0, at - fitting + 1), len(names) - fitting)
-    return names[start : start + fitting]
+    return names_around_selection(names, selected, max(1, rows - 1))
 
 
 def names_around_selection(names: list[NodeId], selected: NodeId | None, rows: int) -> list[NodeId]:
@@ -86,7 +81,11 @@ def names_around_selection(names: list[NodeId], selected: NodeId | None, rows: i
     return names[start : start + rows]
 
 
-def state_glyph(glyphs: Glyphs, state: MemberState) -> tuple[str, str]:
+def node_name_colour(scene: Scene, name: NodeId) -> ColourRole:
+    return "selection" if name == scene.selected else "title"
+
+
+def state_glyph(glyphs: Glyphs, state: MemberState) -> StyledSpan:
     """Return the symbol and the colour role of a member state."""
     match state:
         case MemberState.ALIVE:

@@ -318,19 +318,19 @@ def _failover_stage(scene: Scene, incident: Incident | None) -> IncidentStage:
     """
     if incident is None:
         return IncidentStage("promoted")
-    reigns, began = scene.view.court.terms, incident.began
-    previous = max((r for r in reigns if r.began <= began), key=lambda r: r.began, default=None)
+    terms, began = scene.view.court.terms, incident.began
+    previous = max((r for r in terms if r.began <= began), key=lambda r: r.began, default=None)
     returned = incident.stage("back").ended or incident.ended
-    successors = [r for r in reigns if began < r.began <= (returned or scene.now)]
+    successors = [r for r in terms if began < r.began <= (returned or scene.now)]
     affected = incident.subjects
-    acting = {r.node for r in reigns if r.began <= began <= (r.ended or began)}  # Two in a split.
+    acting = {r.node for r in terms if r.began <= began <= (r.ended or began)}  # Two in a split.
     if acting.isdisjoint(affected) and (previous is None or previous.node not in affected):
         healed = incident.stage("back").began or scene.now
         successors = [r for r in successors if r.node in affected and r.began < healed]
         if not successors:
             return IncidentStage("promoted", skipped=True)
     if successors:
-        first = min(successors, key=lambda reign: reign.began)
+        first = min(successors, key=lambda term: term.began)
         return IncidentStage("promoted", began, first.began, first.node)
     if returned:
         return IncidentStage("promoted", began, returned, overtaken=True)
@@ -484,10 +484,9 @@ def suggest_remedy(scene: Scene, incident: Incident) -> Remedy | None:
     action, key, verb = _REMEDIES.get(incident.fault, ("undo", "u", "heal"))
     if not scene.takes_keys or not is_available(BY_ACTION[action], replace(scene, selected=node)):
         return None
-    if action == "undo" and undo_order(scene) != "reconnect":
-        return None
     if action == "undo":
-        return Remedy(key, "heal the network", ("u heals the network", "u heals"))
+        heal = Remedy(key, "heal the network", ("u heals the network", "u heals"))
+        return heal if undo_order(scene) == "reconnect" else None
     if node != (start_target(scene.view, scene.selected) if action == "start" else scene.selected):
         return Remedy("", f"{verb} {node}", (f"select {node}, then {key}", f"{verb} {node}"))
     return Remedy(key, f"{verb} {node}", (f"{key} {verb}s {node}", f"{key} {verb}s"))
@@ -507,12 +506,7 @@ def _kept_responding(node: NodeView, incident: Incident) -> bool:
     """Return whether a polled node still responded after its peers had marked it as dead."""
     dead_at = incident.stage("dead").began
     is_unbroken = not node.silent_at or node.silent_at < node.told_from <= incident.began
-    return (
-        bool(dead_at)
-        and is_unbroken
-        and node.epoch == incident.epoch
-        and dead_at < node.reported_at
-    )
+    return is_unbroken and node.epoch == incident.epoch and 0 < dead_at < node.reported_at
 
 
 def fault_label(scene: Scene, incident: Incident) -> str:

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 import textwrap
-from typing import Final
+from collections.abc import Callable
+from typing import Final, TypeVar
 
 from tui.draw.panel import fit
 from tui.view.text_width import is_narrow, text_width, to_cells
 
+T = TypeVar("T")
 _UNIT_SPACE: Final = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|[kMG]?B|%)(?![\w-]))")
 _NO_BREAK_SPACE: Final = "\N{NO-BREAK SPACE}"
 _FILLER: Final = "\0"
@@ -47,6 +49,19 @@ def _wrap_cells(text: str, width: int, max_lines: int | None, placeholder: str) 
     # One column is kept free for a wide character whose second half falls on the next line.
     lines = wrap(masked, max(1, width - 1), max_lines=max_lines, placeholder=placeholder)
     return [re.sub(_FILLER, lambda _: next(hidden), line) for line in lines]
+
+
+def wrap_items(items: list[T], width_of: Callable[[T], int], width: int, gap: int) -> list[list[T]]:
+    """Distribute items in order over rows of `width` columns, with `gap` columns between items."""
+    rows: list[list[T]] = []
+    room = 0
+    for item in items:
+        if width_of(item) > room:
+            rows.append([])
+            room = width
+        rows[-1].append(item)
+        room -= width_of(item) + gap
+    return rows
 
 
 def fit_sentence(text: str, width: int) -> str:

@@ -19,7 +19,7 @@ from cluster.config import Config
 from cluster.membership.suspicion import suspicion_timeout_us
 from cluster.values.observed import NodeRecovery, RecoveryStage
 from tui.draw.axis import TICK_SPACING, TimeAxis, paint_ticks, tick_columns
-from tui.draw.frame import Frame, Jump
+from tui.draw.frame import Frame, Jump, StyledVariants
 from tui.draw.panel import Box, first_fitting, fit
 from tui.draw.sparkline import spark
 from tui.glyphs import SETS
@@ -50,9 +50,9 @@ from tui.status.state.coverage import common_ring
 from tui.status.state.masters import architecture_of
 from tui.status.state.observed import stage_progress
 from tui.status.state.system import engine_info, has_suspect_state, reports
-from tui.view.format import duration, joined, partition_amount
+from tui.view.format import duration, partition_amount, with_verb
 from tui.view.model import MOMENT_US, ClusterSample
-from tui.view.series import Series
+from tui.view.series import Series, max_across_series
 from tui.view.text_width import text_width
 
 SPANS_S: Final = (2, 3, 4, 5, 6, 8, 10, 12, 15, 20, 25, 30, 40, 50, 60, 80, 100, 120, 180, 240, 300)
@@ -115,6 +115,16 @@ def stage_time_limits_us(config: Config | None, nodes: int, fault: str) -> dict[
     }
 
 
+def _applicable_limits_us(scene: Scene, incident: Incident | None) -> dict[StageName, int]:
+    fault = incident.fault if incident else "kill"
+    limits = stage_time_limits_us(reported_config(scene), len(scene.view.nodes), fault)
+    # In a split, each node has its own timeout, so the time of gossip is no bound. The probe
+    # period isn't one either, because the next probes can all stay on their own side.
+    if incident and (incident.sides or split_side_note(scene, incident, incident.stage("dead"))):
+        return {name: us for name, us in limits.items() if name not in ("silent", "dead")}
+    return limits
+
+
 def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> str:
     """Return a note that explains why not all nodes declare a node dead during a network split: the
     nodes on its own side can still reach it.
@@ -132,8 +142,7 @@ def split_side_note(scene: Scene, incident: Incident, stage: IncidentStage) -> s
     beliefs = [scene.view.nodes[name].beliefs.get(subject) for name in others]
     if not same_side or not all(b is not None and DEAD <= b.state <= REMOVED for b in beliefs):
         return ""
-    verb = "is" if len(same_side) == 1 else "are"
-    return f"{joined(same_side)} {verb} on the same side"
+    return f"{with_verb(same_side, 'is', 'are')} on the same side"
 
 
 def clauses_that_fit(text: str, room: int) -> str:
@@ -144,7 +153,7 @@ def clauses_that_fit(text: str, room: int) -> str:
     return fit(text, room)
 
 
-def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> tuple[list[str], str]:
+def stage_note(scene: Scene, incident: Incident, stage: IncidentStage) -> StyledVariants:
     """Describe the result of a recovery stage, or what the stage is waiting for. Return the text in
     several lengths, and its colour role.
     """
@@ -264,19 +273,13 @@ def paint_chart(
     """
     if box.height < 2 or box.width <= TITLE_COLUMNS + DURATION_COLUMNS:
         return len(stages)
-    earlier = (
-        stage_durations(comparable_incidents(scene.view.incidents, incident))
-        if incident is not None
-        else {}
-    )
+    incidents = scene.view.incidents
+    earlier = stage_durations(comparable_incidents(incidents, incident)) if incident else {}
     columns = _lay_out_columns(box, has_earlier=bool(earlier))
-    limits = stage_time_limits_us(
-        reported_config(scene), len(scene.view.nodes), incident.fault if incident else "kill"
-    )
+    limits = _applicable_limits_us(scene, incident) if columns.shows_time_limits else {}
     axis, costs = None, []
     measured = recovery.stages if recovery is not None and incident is not None else ()
     rows = max(0, box.height - 1 - len(measured))
-    limits = limits if columns.shows_time_limits else {}
     if incident is not None:
         covered = _extend_incident_end(incident, measured)
         axis = incident_time_axis(covered, scene.now, columns.axis, columns.figures - columns.axis)
@@ -288,36 +291,27 @@ def paint_chart(
     titles, y = stage_titles(scene, stages), box.y + 1
     shown = _fitting_stage_indexes(stages, rows - len(costs))
     for number, stage in enumerate(stages if recovery is None else merged_stages(stages, recovery)):
+        row = Box(box.x, y, box.width, 1)
         if isinstance(stage, RecoveryStage):
             if axis is not None and y < box.bottom:
                 frame.text(box.x, y, str(number + 1), "faint")
-                _paint_measured_stage(
-                    frame, scene, Box(box.x, y, box.width, 1), columns, axis, stage
-                )
+                _paint_measured_stage(frame, scene, row, columns, axis, stage)
                 y += 1
             continue
         if (index := stages.index(stage)) not in shown:
             continue
-        _paint_title(frame, scene, (box.x, y), number, titles[index], stage)
+        _paint_title(frame, scene, row, number, titles[index], stage)
         limit = limits.get(stage.name, 0)
         if incident is None or axis is None:
             room = (columns.figures if limits else box.right) - columns.axis
-            frame.text(
-                columns.axis,
-                y,
-                first_fitting(stage_texts(scene, stage.name).captions, room),
-                "faint",
-            )
-            _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
+            caption = first_fitting(stage_texts(scene, stage.name).captions, room)
+            frame.text(columns.axis, y, caption, "faint")
+            _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
         else:
-            # In a split, each node has its own timeout, so the time of gossip is no bound. The
-            # probe period isn't one either, because the next probes can all stay on their own side.
-            is_split = incident.sides or split_side_note(scene, incident, incident.stage("dead"))
-            limit = 0 if is_split and stage.name in ("silent", "dead") else limit
             _paint_stage_bar(frame, scene, y, axis, stage, max(1, step - 1))
             if not ended_before_first_poll(scene, incident, stage):
-                _paint_duration_and_limit(frame, scene, (columns.figures, y), stage, limit)
-            _link_to_messages(frame, Box(box.x, y, box.width, 1), columns, stage, incident)
+                _paint_duration_and_limit(frame, scene, columns.figures, y, stage, limit)
+            _link_to_messages(frame, row, columns, stage, incident)
             if columns.earlier and stage.name in earlier:
                 text = _format_past_durations(earlier[stage.name])
                 frame.right(columns.earlier + EARLIER_COLUMNS, y, text, "faint")
@@ -334,8 +328,7 @@ def _paint_impact_metrics(
 ) -> None:
     for row, cost in enumerate(costs, start=box.y):
         frame.text(box.x + 4, row, cost.label, "muted")
-        top = max([value for value in cost.series if value is not None], default=0.0)
-        line = spark(cost.series, max(top, 1.0), scene.glyphs)
+        line = spark(cost.series, max(max_across_series([cost.series]), 1.0), scene.glyphs)
         frame.text(columns.axis, row, line, cost.role or "faint")
         figure = cost.figure if columns.shows_time_limits else cost.brief or cost.figure
         if len(figure) < columns.figures_end - columns.figures:
@@ -356,10 +349,8 @@ def _paint_measured_stage(
     frame: Frame, scene: Scene, row: Box, columns: _Columns, axis: TimeAxis, stage: RecoveryStage
 ) -> None:
     """Draw the row of a stage that was measured on an external system."""
-    role, took = (
-        "" if stage.state == "done" else ROLES[stage.state],
-        format_stage_duration(scene, stage),
-    )
+    role = "" if stage.state == "done" else ROLES[stage.state]
+    took = format_stage_duration(scene, stage)
     frame.text(row.x + 2, row.y, stage_state_symbol(scene, stage), ROLES[stage.state])
     frame.text(row.x + 4, row.y, fit(stage.label, TITLE_COLUMNS - 5), role)
     began = max(axis.began, stage.started_at) if took else 0
@@ -384,20 +375,13 @@ def _paint_headings(
 
 
 def _paint_title(
-    frame: Frame,
-    scene: Scene,
-    position: tuple[int, int],
-    index: int,
-    title: str,
-    stage: IncidentStage,
+    frame: Frame, scene: Scene, row: Box, index: int, title: str, stage: IncidentStage
 ) -> None:
-    x, y = position
-    role = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}[
-        stage_state(stage)
-    ]
-    frame.text(x, y, str(index + 1), "faint")
-    frame.text(x + 2, y, stage_symbol(scene, stage), "good" if stage.ended else role)
-    frame.text(x + 4, y, title, role, bold=stage.open)
+    roles = {"finished": "", "running": "warn", "later": "muted", "skipped": "faint"}
+    role = roles[stage_state(stage)]
+    frame.text(row.x, row.y, str(index + 1), "faint")
+    frame.text(row.x + 2, row.y, stage_symbol(scene, stage), "good" if stage.ended else role)
+    frame.text(row.x + 4, row.y, title, role, bold=stage.open)
 
 
 def _paint_stage_bar(
@@ -424,9 +408,8 @@ def _exceeds_time_limit(scene: Scene, stage: IncidentStage, limit_us: int) -> bo
 
 
 def _paint_duration_and_limit(
-    frame: Frame, scene: Scene, position: tuple[int, int], stage: IncidentStage, limit_us: int
+    frame: Frame, scene: Scene, x: int, y: int, stage: IncidentStage, limit_us: int
 ) -> None:
-    x, y = position
     late = _exceeds_time_limit(scene, stage, limit_us)
     if limit_us:
         text = f"{'> ' if late else ''}{limit_us / 1e6:.1f} s"
@@ -513,14 +496,14 @@ def impact_metrics(scene: Scene, axis: TimeAxis, incident: Incident | None = Non
             amount = f"max {partition_amount(ring, worst)}"
             short = " ".join(amount.split()[:2])
             figure = first_fitting([amount, short], FIGURE_COLUMNS - 1)
-            series = _worst_value_series(axis, samples, count_partitions, max)
+            series = _worst_value_series(axis, samples, count_partitions)
             rows.append(Cost(f"{up} of {replicas} replicas", series, figure, role, short))
     rows += split
     if reports(scene.view, "hints") and architecture == "masterless":
         live = agreement(scene.view, scene.now).observers if end == scene.now else ()
         stored = sum(depth.count for name in live for depth in scene.view.nodes[name].hints)
         most = max(stored, *(sample.hints for sample in samples))
-        series = _worst_value_series(axis, samples, lambda sample: float(sample.hints), max)
+        series = _worst_value_series(axis, samples, lambda sample: float(sample.hints))
         rows.append(Cost("all hints" if has_two_rings else "hints", series, f"max {most:,}", ""))
     if measured := [sample for sample in samples if sample.answers_per_s >= 0]:
         # Consecutive samples can repeat one report, so their failures can't be added up.
@@ -552,14 +535,14 @@ def _split_impact_metrics(
         return float(incident.began <= sample.at and (not healed or sample.at < healed))
 
     def count_masters(sample: ClusterSample) -> float:
-        reigns = scene.view.court.terms
-        return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in reigns))
+        terms = scene.view.court.terms
+        return float(sum(r.began <= sample.at < (r.ended or sample.at + 1) for r in terms))
 
     if 2 * cut_off < replicas:
-        series = _worst_value_series(axis, samples, split_indicator, max)
+        series = _worst_value_series(axis, samples, split_indicator)
         rows.append(Cost(f"{cut_off} of {replicas} replicas", series, "cut off", "bad"))
     if most := int(max(map(count_masters, samples))):
-        series = _worst_value_series(axis, samples, count_masters, max)
+        series = _worst_value_series(axis, samples, count_masters)
         rows.append(Cost("masters", series, f"max {most}", "bad" if most > 1 else ""))
     return rows
 
@@ -568,7 +551,7 @@ def _worst_value_series(
     axis: TimeAxis,
     samples: list[ClusterSample],
     value: Callable[[ClusterSample], float],
-    worst: Callable[[float, float], float],
+    worst: Callable[[float, float], float] = max,
 ) -> Series:
     """Return the worst value in each column of the axis. A column without a sample repeats the previous one."""
     columns: Series = [None] * axis.width

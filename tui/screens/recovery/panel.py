@@ -19,8 +19,8 @@ from msgspec.structs import replace
 from cluster.analysis.incidents.model import Incident, IncidentStage
 from cluster.values.members import MemberState, NodeId
 from cluster.values.observed import NodeRecovery, RecoveryStage
-from tui.draw.frame import Button, Frame, Jump
-from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
+from tui.draw.frame import Button, Frame, Jump, StyledVariants
+from tui.draw.panel import Box, first_fitting, fit, muted_legend, paint_badge, paint_panel
 from tui.glyphs import SETS
 from tui.keys import BY_ACTION, is_available, start_target
 from tui.names import ScreenName
@@ -104,33 +104,29 @@ def paint_incident_panel(
         tab=tab,
         status=status,
         status_role=role,
-        legend=[[(legend, "muted")]] if legend else (),
+        legend=muted_legend(legend),
         border="warn" if role == "warn" else "border",
     )
     if inner.width and inner.height:
         needs_action = any(t.alarm and t.next_step for t in scene.view.troubles)
         strip, rest = inner.split_top(strip_rows)
-        _paint_stage_row(frame, scene, strip, incident, stages, due, recovery)
+        _paint_stage_row(frame, scene, strip, incident, stages)
         if split:
             frame.text(rest.x, rest.y, split)
         elif running and running[0].detail and not due and not needs_action:
             frame.text(rest.x, rest.y, fit(running[0].detail, rest.width))
         else:
-            paint_forecasts(frame, scene, rest, incident, stages, due)
+            paint_forecasts(frame, scene, rest, incident, stages)
 
 
 def paint_forecasts(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    incident: Incident | None,
-    stages: list[IncidentStage],
-    due: list[Forecast],
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw the expected events, one per row. If no event is expected, draw a suggested next step
     instead.
     """
-    for row, each in enumerate(_countdowns_first(due)[: box.height]):
+    due = _countdowns_first(upcoming_events(scene))
+    for row, each in enumerate(due[: box.height]):
         _paint_forecast(frame, scene, Box(box.x, box.y + row, box.width, 1), each, first=not row)
     if not due:
         _paint_next_step(frame, scene, box, incident, stages)
@@ -151,7 +147,7 @@ def _later_forecasts(due: list[Forecast], width: int) -> str:
 
 def _border_status(
     scene: Scene, incident: Incident | None, stages: Sequence[IncidentStage | RecoveryStage]
-) -> tuple[list[str], str]:
+) -> StyledVariants:
     """Return the status text for the panel's border in several lengths, and its colour role."""
     if incident is None and _undetected_failed_node(scene):
         return ["not detected yet"], "warn"
@@ -185,8 +181,8 @@ def _outcome_text_variants(scene: Scene, incident: Incident) -> list[str]:
     elif incident.interrupted:
         result = f"failed again after {took}"
     elif incident.returned:
-        away, recovery = outage_and_recovery([incident])
-        result = f"{mark} returned after {duration(away)}"
+        outage, recovery = outage_and_recovery([incident])
+        result = f"{mark} returned after {duration(outage)}"
         if recovery:
             both = f"{result}, recovered {duration(recovery)} later"
             brief = f"{mark} recovered {duration(recovery)} after its return"
@@ -275,7 +271,7 @@ def _merge_measured_stages(entries: list[_StageEntry], recovery: NodeRecovery) -
     ]
 
 
-def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> tuple[tuple[str, ...], str]:
+def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> StyledVariants:
     took, amount = format_stage_duration(scene, stage), stage_progress(stage)
     if stage.state == "manual":
         return (amount or MANUAL, "manual"), ROLES[stage.state]
@@ -286,13 +282,7 @@ def _measured_stage_captions(scene: Scene, stage: RecoveryStage) -> tuple[tuple[
 
 
 def _paint_stage_row(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    incident: Incident | None,
-    stages: list[IncidentStage],
-    due: list[Forecast],
-    recovery: NodeRecovery | None,
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     """Draw the recovery stages side by side in the box's first row. If the box has a second row,
     draw each stage's caption there.
@@ -304,7 +294,7 @@ def _paint_stage_row(
         for stage, title in zip(stages, stage_titles(scene, stages), strict=True)
     ]
     current = current_stage_index(stages)
-    if recovery is not None:
+    if (recovery := shown_recovery(scene, incident, recent=True)) is not None:
         entries = _merge_measured_stages(entries, recovery)
         if incident is None:  # No peer marked the node as dead, so the other stages didn't happen.
             entries, current = [e for e in entries if isinstance(e.stage, RecoveryStage)], 0
@@ -331,7 +321,7 @@ def _paint_stage_row(
             variants, role = (
                 _measured_stage_captions(scene, stage)
                 if is_measured
-                else _stage_captions(scene, incident, stage, due)
+                else _stage_captions(scene, incident, stage)
             )
             # A shorter variant is preferred to one that touches its neighbours.
             figure = first_fitting(variants, width - 2) or first_fitting(variants[::-1], width)
@@ -343,8 +333,8 @@ def _paint_stage_row(
 
 
 def _stage_captions(
-    scene: Scene, incident: Incident | None, stage: IncidentStage, due: list[Forecast]
-) -> tuple[tuple[str, ...], str]:
+    scene: Scene, incident: Incident | None, stage: IncidentStage
+) -> StyledVariants:
     """Return the caption that appears under a stage, in several lengths, and its colour role."""
     if incident is None:
         return stage_texts(scene, stage.name).captions, "faint"
@@ -361,8 +351,8 @@ def _stage_captions(
         return ((f"{amount} so far", amount, took) if amount else (f"{took} so far", took)), "warn"
     if stage.name == "back" and (action := suggest_remedy(scene, incident)):
         return action.labels, "accent"
-    starts = (each for each in due if each.stage == stage.name and incident.subject in each.nodes)
-    return tuple(each.when for each in starts), "muted"
+    starts = (each for each in upcoming_events(scene) if each.stage == stage.name)
+    return tuple(each.when for each in starts if incident.subject in each.nodes), "muted"
 
 
 def _paint_forecast(
@@ -371,15 +361,9 @@ def _paint_forecast(
     """Draw a forecast in one row: its time, its countdown bar if that fits, and the event."""
     glyphs, timed = SETS[scene.glyphs], forecast.left >= 0
     when = capitalized(forecast.when)
-    key = ""
-    if (
-        forecast.user
-        and scene.takes_keys
-        and forecast.user == start_target(scene.view, scene.selected)
-    ):
-        key = (
-            f" Press s to start {forecast.user}." if is_available(BY_ACTION["start"], scene) else ""
-        )
+    is_target = forecast.user and forecast.user == start_target(scene.view, scene.selected)
+    can_start = is_target and scene.takes_keys and is_available(BY_ACTION["start"], scene)
+    key = f" Press s to start {forecast.user}." if can_start else ""
     texts = [f"{text}.{hint}" for hint in (key, "") for text in forecast.variants]
     label = f"Next, {forecast.when}" if first and timed else when
     has_bar = timed and bool(first_fitting(texts, box.width - len(label) - COUNTDOWN_COLUMNS - 2))

@@ -10,9 +10,8 @@ from __future__ import annotations
 from typing import Final
 
 from cluster.analysis.incidents.model import Incident, IncidentStage
-from cluster.values.observed import NodeRecovery
-from tui.draw.frame import Frame, Jump
-from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.frame import Frame, Jump, StyledSpan
+from tui.draw.panel import Box, first_fitting, fit, muted_legend, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene, clock
 from tui.screens.chrome.layout import body_box
@@ -39,7 +38,7 @@ from tui.screens.panels.wrapping import wrap
 from tui.screens.recovery.chart import clauses_that_fit, paint_chart, stage_note
 from tui.screens.recovery.panel import paint_forecasts, paint_incident_panel
 from tui.screens.recovery.side_rings import paint_side_rings, sides_with_rings
-from tui.screens.recovery.sides import paint_split_panel, split_lines, split_row
+from tui.screens.recovery.sides import paint_lines, split_lines, split_row
 from tui.status.details.stage_durations import comparable_incidents
 from tui.status.state.system import engine_info
 from tui.status.text.incident_summary import headline
@@ -70,7 +69,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
         has_chart = incident is not None and rest.height >= chart_rows + _MEASURED_ROWS
         chart, rest = rest.split_top(chart_rows * has_chart)
         if has_chart:
-            _paint_chart_panel(frame, scene, chart, incident, stages, recovery)
+            _paint_chart_panel(frame, scene, chart, incident, stages)
         paint_measured_recovery(frame, scene, rest, recovery)
         return frame
     if body.width < FULL_WIDTH or body.height < FULL_BODY_ROWS:
@@ -105,7 +104,7 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     if lines:
         rows = len(lines) + 2
         panel, text = text.split_top(rows if text.height >= rows + 4 else text.height)
-        paint_split_panel(frame, panel, title, lines)
+        paint_lines(frame, paint_panel(frame, panel, title), lines)
     others = _other_incidents(scene, incident)
     if incident is not None and others and text.height >= 8:
         text, history = text.split_bottom(max(3, min(len(others) + 2, text.height - 6)))
@@ -138,7 +137,7 @@ def _paint_compact_layout(
     if not inner.width or not inner.height:
         return
     upcoming, inner = inner.split_top(max(1, len(due)))
-    paint_forecasts(frame, scene, upcoming, incident, stages, due)
+    paint_forecasts(frame, scene, upcoming, incident, stages)
     waiting, inner = inner.split_top(len(waits))
     _paint_lines(frame, waiting, waits)
     others = _other_incidents(scene, incident)
@@ -149,12 +148,7 @@ def _paint_compact_layout(
 
 
 def _paint_chart_panel(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    incident: Incident | None,
-    stages: list[IncidentStage],
-    recovery: NodeRecovery | None = None,
+    frame: Frame, scene: Scene, box: Box, incident: Incident | None, stages: list[IncidentStage]
 ) -> None:
     status, subtitle, legend = ["no incident yet"], "", []
     if incident is not None:
@@ -170,21 +164,23 @@ def _paint_chart_panel(
         legend.insert(0, f"Times are accurate to the poll interval of {duration(engine.every_us)}")
     else:
         legend.append("bound: the longest time that the settings allow")
+    recovery = shown_recovery(scene, incident, recent=False)
     if omitted := paint_chart(frame, scene, box.inset(2, 1), incident, stages, recovery):
         legend.insert(0, f"{counted(omitted, 'stage')} not in view")
-    entries = [[(text, "muted")] for text in legend]
-    paint_panel(frame, box, "Stages", subtitle=subtitle, status=status, legend=entries)
+    paint_panel(
+        frame, box, "Stages", subtitle=subtitle, status=status, legend=muted_legend(*legend)
+    )
 
 
 def _describe_pending_waits(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage], width: int
-) -> list[tuple[str, str]]:
+) -> list[StyledSpan]:
     """Describe what an incident's recovery is waiting for. Only the last two waiting stages are
     described. This text is needed when the chart is too narrow to show such notes.
     """
     if incident is None or incident.ended:
         return []
-    lines: list[tuple[str, str]] = []
+    lines: list[StyledSpan] = []
     for stage, title in zip(stages, stage_titles(scene, stages), strict=True):
         if not stage.settled and (stage.wait_code or stage.waiting_on):
             variants, role = stage_note(scene, incident, stage)
@@ -196,7 +192,7 @@ def _describe_pending_waits(
 
 def _explain_stage_or_outcome(
     scene: Scene, incident: Incident | None, stages: list[IncidentStage]
-) -> tuple[str, list[tuple[str, str]]]:
+) -> tuple[str, list[StyledSpan]]:
     """Explain the current stage or the outcome of an incident. Return a title and the paragraphs
     with their colour roles.
     """
@@ -222,7 +218,7 @@ def _explain_stage_or_outcome(
 
 def _out_of_order_note(
     scene: Scene, stages: list[IncidentStage], titles: list[str]
-) -> list[tuple[str, str]]:
+) -> list[StyledSpan]:
     """Return a note about the last recovery stage that finished out of order, if there is one."""
     for later in reversed(range(len(stages))):
         ended = stages[later].ended
@@ -241,9 +237,9 @@ def _paint_explanation(
     _paint_lines(frame, inner, _wrap_fitting_paragraphs(paragraphs, inner))
 
 
-def _wrap_fitting_paragraphs(paragraphs: list[tuple[str, str]], box: Box) -> list[tuple[str, str]]:
+def _wrap_fitting_paragraphs(paragraphs: list[StyledSpan], box: Box) -> list[StyledSpan]:
     """Wrap the paragraphs, and leave out those that don't fit completely."""
-    lines: list[tuple[str, str]] = []
+    lines: list[StyledSpan] = []
     for text, role in paragraphs:
         rows = wrap(text, max(1, box.width), break_on_hyphens=False)
         if lines and rows and box.height >= 7:
@@ -253,7 +249,7 @@ def _wrap_fitting_paragraphs(paragraphs: list[tuple[str, str]], box: Box) -> lis
     return lines
 
 
-def _paint_lines(frame: Frame, box: Box, lines: list[tuple[str, str]]) -> None:
+def _paint_lines(frame: Frame, box: Box, lines: list[StyledSpan]) -> None:
     for y, (text, role) in enumerate(lines[: box.height], start=box.y):
         frame.text(box.x, y, text, role)
 

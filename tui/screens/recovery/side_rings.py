@@ -17,6 +17,7 @@ from tui.screens.panels.cluster_picture import (
     partition_arcs,
     picture_labels,
     ring_segments,
+    uses_shapes,
 )
 from tui.screens.panels.ring_state import ring_state
 from tui.screens.recovery.sides import paint_lines, side_lines
@@ -43,7 +44,7 @@ def paint_side_rings(frame: Frame, scene: Scene, box: Box) -> None:
 
 def _paint_side(frame: Frame, scene: Scene, box: Box, side: Side, ring: RingTable) -> None:
     health = side_health(scene.view, ring, side.nodes)
-    shaped = not scene.colour or scene.glyphs == "ascii"
+    shaped = uses_shapes(scene)
     legend = [
         [legend_swatch(entry.arc, scene.glyphs), (f" {entry.short}", "muted")]
         for entry in health_legend_entries(ring, health, shaped, highlighted=False)

@@ -6,8 +6,8 @@ from typing import Final
 
 from cluster.analysis.incidents.model import Incident
 from cluster.analysis.incidents.split_stages import CONFLICTS_MAX
-from tui.draw.frame import Frame
-from tui.draw.panel import Box, first_fitting, fit, paint_panel
+from tui.draw.frame import Frame, StyledVariants
+from tui.draw.panel import Box, first_fitting, fit
 from tui.glyphs import SETS
 from tui.scene import Scene
 from tui.status.health.rooms import check_rooms
@@ -18,8 +18,6 @@ from tui.status.state.sides import Service, Side, network_sides
 from tui.status.state.system import engine_info
 from tui.view.format import counted, listed
 
-Line = tuple[list[str], str]
-"""The variants of one row, longest first, and its colour role."""
 _REJECTIONS: Final[dict[Service, str]] = {"no-quorum": "no quorum", "no-master": "no master"}
 
 
@@ -47,7 +45,7 @@ def _side_summary(scene: Scene) -> list[str]:
     ]
 
 
-def side_lines(scene: Scene, side: Side) -> list[Line]:
+def side_lines(scene: Scene, side: Side) -> list[StyledVariants]:
     """Describe one side in up to three rows."""
     view, (ring, service, hints) = scene.view, _side_clauses(scene, side)
     if side.service != "writes" and _REJECTIONS[side.service] != ring:
@@ -94,25 +92,20 @@ def split_row(scene: Scene, incident: Incident | None, width: int) -> str:
     return first_fitting(_side_summary(scene) or merged, width)
 
 
-def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[Line]]:
+def split_lines(scene: Scene, incident: Incident | None) -> tuple[str, list[StyledVariants]]:
     """Return the title and the rows that describe a current split, or the merge after a split."""
     if sides := network_sides(scene.view, scene.now):
         lines = [line for side in sides for line in side_lines(scene, side)]
         if rooms := len(check_rooms(scene.view, scene.now).duplicated):
             lines.append(([f"{counted(rooms, 'room runs', 'rooms run')} on both sides"], "bad"))
         return "Sides", lines
-    lines = [([clause], "") for clause in _merge_clauses(scene, incident)]
-    if lines and incident is not None and incident.sibling_keys:
-        keys = incident.sibling_keys
-        lines[1][0].insert(0, f"{lines[1][0][0]}: {', '.join(keys[:2])}{', …' * (len(keys) > 2)}")
-    return "Merge", lines
+    rows = [[clause] for clause in _merge_clauses(scene, incident)]
+    if rows and incident is not None and (keys := incident.sibling_keys):
+        rows[1].insert(0, f"{rows[1][0]}: {', '.join(keys[:2])}{', …' * (len(keys) > 2)}")
+    return "Merge", [(variants, "") for variants in rows]
 
 
-def paint_split_panel(frame: Frame, box: Box, title: str, lines: list[Line]) -> None:
-    paint_lines(frame, paint_panel(frame, box, title), lines)
-
-
-def paint_lines(frame: Frame, inner: Box, lines: list[Line]) -> None:
+def paint_lines(frame: Frame, inner: Box, lines: list[StyledVariants]) -> None:
     for y, (variants, role) in enumerate(lines[: inner.height], start=inner.y):
         text = first_fitting(variants, inner.width) or fit(variants[-1], inner.width)
         frame.text(inner.x, y, text, role, bold=role == "title")

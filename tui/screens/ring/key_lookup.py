@@ -7,12 +7,11 @@ from typing import Final, NamedTuple
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable
 from tui.draw.cluster_drawing import KEY_MARK
-from tui.draw.frame import Frame
+from tui.draw.frame import Frame, StyledVariants
 from tui.draw.node_box import NodeBox, node_colours
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.scene import Scene
 from tui.screens.panels.ring_state import (
-    RingState,
     fallback_nodes,
     node_labels,
     replicas_on_other_rings,
@@ -72,9 +71,9 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
     if inner.width < 20 or inner.height < 1:
         return
     if ring is None or location is None:
-        _paint_first_fitting_text(frame, inner, [_explain_missing_ring(scene)], "muted")
+        _paint_fitting_variant(frame, inner, ([_explain_missing_ring(scene)], "muted"))
         return
-    steps = _key_lookup_steps(scene, state, ring, location, inner.width - _HEADING_WIDTH - 4)
+    steps = _key_lookup_steps(scene, ring, location, inner.width - _HEADING_WIDTH - 4)
     spare_row = inner.height >= 9
     across = _fit_steps_in_row(steps, inner.width)
     if not across and location.key and inner.height >= 7:
@@ -89,8 +88,8 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
         rest = rest.split_top(3 if rest.height >= 7 else 2)[1]
     else:
         rest = _paint_steps_vertically(frame, inner, steps)
-    note, role = _describe_partition_state(scene, state, ring, location)
-    rules = _placement_rules(scene, state, ring, location)
+    note, role = _describe_partition_state(scene, ring, location)
+    rules = _placement_rules(scene, ring, location)
     fits = all(len(term) + len(text) + 2 <= rest.width for term, text in rules)
     if rules and fits and len(rules) < rest.height:
         for y, (term, text) in enumerate(rules, start=rest.y):
@@ -98,14 +97,14 @@ def paint_lookup_panel(frame: Frame, scene: Scene, box: Box, location: Location 
         rest = rest.split_top(len(rules) + (rest.height > len(rules) + 1))[1]
     elif role == "muted" and state.has_ring and not ring.led:
         note = _short_placement_rules(scene, ring) or note
-    _paint_first_fitting_text(frame, rest, note, role)
+    _paint_fitting_variant(frame, rest, (note, role))
 
 
-def _paint_first_fitting_text(frame: Frame, box: Box, variants: list[str], role: str) -> None:
+def _paint_fitting_variant(frame: Frame, box: Box, note: StyledVariants) -> None:
     """Draw the first of several alternative sentences that fits in the box after wrapping."""
+    variants, role = note
     wrapped = (wrap(text, box.width) for text in variants)
-    for y, line in enumerate(next((w for w in wrapped if len(w) <= box.height), []), start=box.y):
-        frame.text(box.x, y, line, role)
+    frame.write_lines(box.x, box.y, next((w for w in wrapped if len(w) <= box.height), []), role)
 
 
 def _explain_missing_ring(scene: Scene) -> str:
@@ -116,8 +115,9 @@ def _explain_missing_ring(scene: Scene) -> str:
 
 
 def _key_lookup_steps(
-    scene: Scene, state: RingState, ring: RingTable, location: Location, key_width: int
+    scene: Scene, ring: RingTable, location: Location, key_width: int
 ) -> list[_Step]:
+    state = ring_state(scene)
     labels = node_labels(tuple(state.states), 10)
 
     def chip(name: NodeId) -> _Chip:
@@ -143,14 +143,8 @@ def _key_lookup_steps(
     steps.append(_Step("replicas", replicas))
     if state.has_ring and (spare := fallbacks(ring, location.partition)):
         active = fallback_nodes(state, location)
-        chips = [
-            _Chip(
-                chip(name).text,
-                *(("badge", "warn") if name in active else ("muted", "bar.bg")),
-                name,
-            )
-            for name in spare[:_FALLBACKS_MAX]
-        ]
+        colours = {True: ("badge", "warn"), False: ("muted", "bar.bg")}
+        chips = [_Chip(chip(n).text, *colours[n in active], n) for n in spare[:_FALLBACKS_MAX]]
         steps.append(_Step("fallbacks", chips, derived=False))
     return steps
 
@@ -205,9 +199,7 @@ def _paint_steps_vertically(frame: Frame, box: Box, steps: list[_Step]) -> Box:
     return box.split_top(len(steps) * pitch)[1]
 
 
-def _placement_rules(
-    scene: Scene, state: RingState, ring: RingTable, location: Location
-) -> list[tuple[str, str]]:
+def _placement_rules(scene: Scene, ring: RingTable, location: Location) -> list[tuple[str, str]]:
     """Return the terms that decide where a key is stored, each with its meaning."""
     if ring.slots and traits_of(scene.view.nodes).crc16_slots:
         rules = [("slot", f"The key's CRC16 modulo {ring.slots:,}.")]
@@ -216,7 +208,7 @@ def _placement_rules(
             return [*rules, (" tag", f"Only the hash tag {{{shorten(tag, 16)}}} is hashed.")]
         return [*rules, (" tag", "Keys with the same {tag} share a slot.")]
     write, read = write_and_read_quorums(scene.view)
-    if not state.has_ring or not write:
+    if not ring_state(scene).has_ring or not write:
         return []
     write, read = scene.quorums.w or write, scene.quorums.r or read
     return [
@@ -234,12 +226,11 @@ def _short_placement_rules(scene: Scene, ring: RingTable) -> list[str]:
     return [figures] if write else []
 
 
-def _describe_partition_state(
-    scene: Scene, state: RingState, ring: RingTable, location: Location
-) -> tuple[list[str], str]:
+def _describe_partition_state(scene: Scene, ring: RingTable, location: Location) -> StyledVariants:
     """Describe the current state of a key's partition. Return the sentence in several lengths, and
     its colour role.
     """
+    state = ring_state(scene)
     down = [name for name in location.replicas if state.conditions[name] == "down"]
     subject = f"{with_verb(down, 'is', 'are')} down"
     if ring.led:
@@ -260,7 +251,7 @@ def _describe_partition_state(
         short = "The replicas are on one side."
         return [f"{short} Fallbacks serve the other side.", short], "warn"
     if active := list(fallback_nodes(state, location)):
-        keeps = f"{with_verb(active, 'keeps', 'keep')}"
+        keeps = with_verb(active, "keeps", "keep")
         long = f"{subject}, so {keeps} the writes as hints (a sloppy quorum)."
         return [long, f"{subject}; {keeps} hints.", f"{subject}."], "warn"
     if down:
@@ -270,9 +261,7 @@ def _describe_partition_state(
     return ["If a replica is down, the first fallback keeps its writes."], "muted"
 
 
-def _describe_slot_state(
-    ring: RingTable, location: Location, down: list[NodeId]
-) -> tuple[list[str], str]:
+def _describe_slot_state(ring: RingTable, location: Location, down: list[NodeId]) -> StyledVariants:
     """Describe the state of a partition that consists of hash slots. Return the sentence in several
     lengths, and its colour role.
 
@@ -288,11 +277,7 @@ def _describe_slot_state(
     slots = slot_range(ring, location.partition)
     if others:
         other = joined(sorted(others))
-        return [
-            f"Some of slots {slots} may belong to {other}.",
-            f"Or on {other}: a range ends here.",
-        ], "warn"
-    return [
-        f"This is the master of most or all of slots {slots}.",
-        f"Master of slots {slots}.",
-    ], "muted"
+        long = f"Some of slots {slots} may belong to {other}."
+        return [long, f"Or on {other}: a range ends here."], "warn"
+    long = f"This is the master of most or all of slots {slots}."
+    return [long, f"Master of slots {slots}."], "muted"

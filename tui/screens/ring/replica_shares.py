@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.config import PROFILES
 from cluster.store.ring import build_ring
 from cluster.values.members import NodeId
 from cluster.values.snapshot import RingTable, TransferRow
-from tui.draw.frame import Frame, StyledText
+from tui.draw.frame import Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, first_fitting, paint_panel
 from tui.glyphs import SETS
 from tui.scene import Scene
+from tui.screens.panels.forecast import reported_config
 from tui.screens.panels.ring_state import RingState, choose_visible_nodes, node_labels, ring_state
 from tui.screens.panels.wrapping import wrap
 from tui.status.details.detail_labels import display_label
@@ -19,7 +19,7 @@ from tui.status.state.agreement import is_node_monitored
 from tui.status.state.placement import partitions_by_node, primary_partitions_by_node
 from tui.status.state.system import nodes_not_replicating, reports
 from tui.status.text.finding_text import headline
-from tui.view.format import counted, duration, joined, partition_amount, size
+from tui.view.format import counted, duration, joined, partition_amount, size, with_verb
 from tui.view.model import NodeView
 from tui.view.text_width import text_width
 
@@ -28,9 +28,6 @@ _FORECAST_MEMBERS_MAX: Final = 32
 """Computing the next ring of a larger cluster would delay a frame."""
 _NOTE_ROWS: Final = 2
 """Rows below the bars that are kept for notes, even if not every node then gets a bar."""
-
-Note = tuple[str, str]
-"""A sentence and its colour role."""
 
 
 def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
@@ -53,7 +50,7 @@ def paint_shares_panel(frame: Frame, scene: Scene, box: Box) -> None:
         inner = inner.split_top(1)[1]
     rows = inner.height - (_NOTE_ROWS if inner.height > len(members) or inner.height > 6 else 0)
     rows = max(rows, min(len(members), inner.height - 1))
-    used = _paint_share_bars(frame, scene, inner._replace(height=rows), ring, members, after)
+    used = _paint_share_bars(frame, scene, inner._replace(height=rows), ring, after)
     rest = inner.split_top(used + (inner.height > used + _NOTE_ROWS))[1]
     notes = [*_rebalance_forecast_notes(ring, after), *_replication_activity_notes(scene)]
     _paint_notes(
@@ -66,31 +63,21 @@ def _loads_after_removal(scene: Scene, state: RingState, ring: RingTable) -> dic
     The prediction is made only while a removal is pending.
     """
     staying = tuple(name for name in ring.members if state.states[name].word != "dead")
-    profile = next((node.profile for node in scene.view.nodes.values() if node.profile), "")
-    config = next((config for name, config in PROFILES.items() if name == profile), None)
+    config = reported_config(scene)
     due = len(staying) < len(ring.members) < min(2 * len(staying), _FORECAST_MEMBERS_MAX + 1)
-    if (
-        not due
-        or config is None
-        or profile == "lesson"
-        or ring.led
-        or state.membership.network_groups
-    ):
+    rebalances = due and not ring.led and not state.membership.network_groups
+    if not rebalances or config is None or config.profile == "lesson":
         return {}
     return build_ring(staying, ring.partitions, ring.replicas, config.ring.load_slack).load()
 
 
 def _paint_share_bars(
-    frame: Frame,
-    scene: Scene,
-    box: Box,
-    ring: RingTable,
-    members: list[NodeId],
-    predicted_counts: dict[NodeId, int],
+    frame: Frame, scene: Scene, box: Box, ring: RingTable, predicted_counts: dict[NodeId, int]
 ) -> int:
     """Draw a bar per node, and return the number of rows used."""
     state = ring_state(scene)
     owned = state.owned
+    members = [name for name in state.states if name in owned]
     names = choose_visible_nodes(scene, members, box.height, ())
     labels = node_labels(tuple(owned), 10)
     left = box.x + max(map(text_width, labels.values()), default=0) + 1
@@ -138,7 +125,7 @@ def _format_replica_share(
     return [(f"{count} ", ""), (f"{count / total:>7.1%}", "muted")]
 
 
-def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
+def _paint_notes(frame: Frame, box: Box, notes: list[StyledSpan]) -> None:
     """Draw as many complete notes as fit. If a row is left over, show how many notes were omitted."""
     y = box.y
     for index, (text, role) in enumerate(notes):
@@ -148,28 +135,29 @@ def _paint_notes(frame: Frame, box: Box, notes: list[Note]) -> None:
             if y < box.bottom and index:
                 frame.text(box.x, y, f"and {counted(len(notes) - index, 'more note')}", "faint")
             return
-        for line in lines:
-            frame.text(box.x, y, line, role)
-            y += 1
+        frame.write_lines(box.x, y, lines, role)
+        y += len(lines)
 
 
-def _rebalance_forecast_notes(ring: RingTable, predicted_counts: dict[NodeId, int]) -> list[Note]:
+def _rebalance_forecast_notes(
+    ring: RingTable, predicted_counts: dict[NodeId, int]
+) -> list[StyledSpan]:
     dead = [name for name in ring.members if predicted_counts and name not in predicted_counts]
     if not dead:
         return []
     count = sum(len(partitions_by_node(ring)[name]) for name in dead)
-    text = f"Unless {joined(dead)} {'returns' if len(dead) == 1 else 'return'} in time, "
+    text = f"Unless {with_verb(dead, 'returns', 'return')} in time, "
     if len(predicted_counts) < ring.replicas:
         return [(f"{text}the ring shrinks to {counted(len(predicted_counts), 'node')}.", "")]
     return [(f"{text}the others take over {counted(count, 'replica')}.", "")]
 
 
-def _replication_activity_notes(scene: Scene) -> list[Note]:
+def _replication_activity_notes(scene: Scene) -> list[StyledSpan]:
     """Return notes on current replication activity. The notes cover partition transfers, stored
     hints, and any problems that an external system reports.
     """
     view = scene.view
-    notes: list[Note] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
+    notes: list[StyledSpan] = [(headline(t), "bad" if t.alarm else "warn") for t in view.troubles]
     running = [node for node in view.nodes.values() if node.process != "gone"]
     stalled = nodes_not_replicating(view)
     notes += [(_transfer(n), "warn") for n in running if n.filling and n.name not in stalled]
@@ -201,7 +189,7 @@ def _transfer(node: NodeView) -> str:
     return f"{text} and waits for {node.waiting_on}." if node.waiting_on else f"{text}."
 
 
-def _selected(scene: Scene, state: RingState) -> list[Note]:
+def _selected(scene: Scene, state: RingState) -> list[StyledSpan]:
     node = scene.view.nodes.get(scene.selected) if scene.selected else None
     if node is None or node.name not in state.states:
         return []
@@ -211,7 +199,7 @@ def _selected(scene: Scene, state: RingState) -> list[Note]:
     return [(f"{text}.", "muted")]
 
 
-def _at_rest(ring: RingTable) -> list[Note]:
+def _at_rest(ring: RingTable) -> list[StyledSpan]:
     if ring.led:
         return [("A replica copies all slots of its master.", "muted")]
     if len(ring.members) <= ring.replicas:

@@ -7,7 +7,7 @@ from heapq import nlargest
 from typing import Final
 
 from cluster.facts import Fact, RoomExited
-from tui.draw.frame import ROOM, Frame, StyledText
+from tui.draw.frame import ROOM, Frame, StyledSpan, StyledText
 from tui.draw.panel import Box, fit, paint_panel
 from tui.fold.fold import describe_fact
 from tui.glyphs import SETS
@@ -68,7 +68,7 @@ def _duplicated_room_names(scene: Scene) -> set[str]:
 
 def _state_text_and_colour(
     scene: Scene, instance: RoomInstance, *, node_up: bool, duplicate: bool
-) -> tuple[str, str]:
+) -> StyledSpan:
     glyphs = SETS[scene.glyphs]
     if not node_up:
         return f"{glyphs.silent} node down", "bad"

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.values.members import NodeId
-from tui.draw.frame import ROOM, Frame, Ink, StyledText, ink_index
+from tui.draw.frame import ROOM, Frame, Ink, StyledSpan, StyledText, ink_index
 from tui.draw.panel import Box, first_fitting, fit, paint_panel
 from tui.glyphs import SETS, Glyphs
 from tui.scene import Scene
@@ -31,7 +31,7 @@ from tui.status.details.room_lanes import (
     room_cells_by_node,
 )
 from tui.status.health.rooms import check_rooms
-from tui.status.state.agreement import Agreement, agreement, is_live
+from tui.status.state.agreement import agreement, is_live
 from tui.status.state.coverage import has_left, state_of
 from tui.status.state.system import reports
 from tui.view.format import abbreviate_names, counted, short_number
@@ -82,10 +82,7 @@ def choose_room_detail(lanes: dict[NodeId, list[RoomCell]], width: int, rows: in
         return RoomDetail(names=True, cell=named)
     if most <= width // 2 * rows:
         return RoomDetail(names=False, cell=2)
-    heap = 1
-    while most > width * rows * heap:
-        heap += 1
-    return RoomDetail(names=False, cell=1, rooms_per_mark=heap)
+    return RoomDetail(names=False, cell=1, rooms_per_mark=-(-most // (width * rows)))
 
 
 class RoomLane(Struct, frozen=True):
@@ -96,7 +93,7 @@ class RoomLane(Struct, frozen=True):
 
 def room_style(
     scene: Scene, glyphs: Glyphs, cell: RoomCell, node: NodeId, detail: RoomDetail
-) -> tuple[str, str]:
+) -> StyledSpan:
     """Return the symbol and the colour role with which a room is drawn."""
     match cell.mark:
         case "serving":
@@ -174,7 +171,7 @@ def paint_move_arrows(
     """
     glyphs = SETS[scene.glyphs]
     column = 0
-    for (source, to), flights in current_room_moves(scene.view, scene.now).items():
+    for (source, to), moves in current_room_moves(scene.view, scene.now).items():
         if source not in lanes_by_node or to not in lanes_by_node or column >= GUTTER // 2:
             continue
         start, end = _middle_row(lanes_by_node[source]), _middle_row(lanes_by_node[to])
@@ -193,8 +190,8 @@ def paint_move_arrows(
         frame.text(x, end, glyphs.back, role, bold=True)
         frame.text(cx, end, glyphs.corner[1 if down else 0], role)
         if scene.motion:
-            for flight in flights:
-                gone = (scene.now - flight.began) / LINGER_US
+            for move in moves:
+                gone = (scene.now - move.began) / LINGER_US
                 if 0 <= gone < 1:
                     frame.text(cx, start + round((end - start) * gone), glyphs.alive, "title",
                                bold=True)  # fmt: skip
@@ -236,12 +233,8 @@ def paint(scene: Scene, width: int, height: int) -> Frame:
     _, below = body.split_top(used)
     selected = scene.room in scene.view.rooms.by_name
     if has_sidebar:
-        upper, below = below.split_top(min(below.height // 2, 10) if selected else 0)
-        if selected and upper.height < 6:
-            upper, below = (
-                upper._replace(height=upper.height + below.height),
-                below._replace(height=0),
-            )
+        rows = min(below.height // 2, 10) if below.height >= 12 else below.height
+        upper, below = below.split_top(rows if selected else 0)
         paint_room_panel(frame, scene, upper)
         paint_moves_panel(frame, scene, below)
     elif width >= 110:
@@ -319,7 +312,7 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
             )
         frame.hit(inner.x - 1, lane.y, inner.width + 2, rows, name)
         label = fit(labels.get(name, name), name_width).ljust(name_width)
-        _paint_node_label(frame, scene, lane, inner.x, label, membership, wide=wide)
+        _paint_node_label(frame, scene, lane, inner.x, label, wide=wide)
         _paint_node_metrics(frame, scene, lane, inner.right, every[name], wide=wide)
         paint_room_cells(frame, scene, lane, matching[name], x, cells_width, detail)
     if gutter:
@@ -331,15 +324,8 @@ def _paint_placement(frame: Frame, scene: Scene, box: Box, *, shrink: bool) -> i
 
 def _paint_placement_border(frame: Frame, scene: Scene, box: Box) -> None:
     glyphs, check = SETS[scene.glyphs], check_rooms(scene.view, scene.now)
-    problems = [
-        f"{len(rooms):,} {word}"
-        for rooms, word in (
-            (check.duplicated, "duplicate"),
-            (check.failed, "failed"),
-            (check.waiting, "down"),
-        )
-        if rooms
-    ]
+    affected = {"duplicate": check.duplicated, "failed": check.failed, "down": check.waiting}
+    problems = [f"{len(rooms):,} {word}" for word, rooms in affected.items() if rooms]
     if check.healthy:
         status, role = f"{glyphs.alive} all running", "good"
     elif check.duplicated or check.failed:
@@ -383,16 +369,9 @@ def _filter_rooms(
 
 
 def _paint_node_label(
-    frame: Frame,
-    scene: Scene,
-    lane: RoomLane,
-    x: int,
-    label: str,
-    membership: Agreement,
-    *,
-    wide: bool,
+    frame: Frame, scene: Scene, lane: RoomLane, x: int, label: str, *, wide: bool
 ) -> None:
-    state = state_of(scene.view.nodes[lane.node], membership, scene.now)
+    state = state_of(scene.view.nodes[lane.node], agreement(scene.view, scene.now), scene.now)
     bg = GROUND if lane.node == scene.selected else ""
     x = frame.text(x, lane.y, label, "title", bg=bg, bold=True) + 1
     x = frame.text(x, lane.y, state.glyph(scene.glyphs), state.role, bg=bg, bold=True) + 1

@@ -99,6 +99,7 @@ def paint_help(frame: Frame, scene: Scene, screen: ScreenName) -> None:
 
 def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
     """Return whether a shortcut can work on this screen, for this viewer and this cluster."""
+    conditional = "applications", "write", "next_ring", "step_mode", "drop", "hold", "log"
     return (
         bool(key.help)
         and screen in key.screens
@@ -108,26 +109,17 @@ def _is_shortcut_available(key: Key, scene: Scene, screen: ScreenName) -> bool:
         and is_supported(key.action, scene)
         and (scene.can_inject_faults or not key.fault)
         and not (scene.foreign and key.process)
-        and (
-            key.action
-            not in ("applications", "write", "next_ring", "step_mode", "drop", "hold", "log")
-            or key.when(scene)
-        )
+        and (key.action not in conditional or key.when(scene))
     )
 
 
 def _help_lines(scene: Scene, screen: ScreenName, width: int) -> list[StyledText]:
     def shortcut_lines(keys: list[Key]) -> list[StyledText]:
-        return [
-            line
-            for key in keys
-            for line in labelled_lines(
-                format_key_label(format_keys(key, screen), scene),
-                help_text(key, scene, screen),
-                _CAP,
-                width,
-            )
-        ]
+        lines: list[StyledText] = []
+        for key in keys:
+            label = format_key_label(format_keys(key, screen), scene)
+            lines += labelled_lines(label, help_text(key, scene, screen), _CAP, width)
+        return lines
 
     listed = [key for key in KEYS if _is_shortcut_available(key, scene, screen)]
     main = [key for action in FIRST for key in listed if key.action == action]

@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from tui.draw.frame import Frame, StyledText, ink_at, ink_index
+from tui.draw.frame import ColourRole, Frame, StyledText, ink_at, ink_index
 from tui.draw.panel import Box, paint_panel
 from tui.screens.panels.wrapping import wrap
 
 
-def paragraph(text: str, width: int, role: str = "") -> list[StyledText]:
+def paragraph(text: str, width: int, role: ColourRole = "") -> list[StyledText]:
     """Return the lines of a wrapped text."""
     return [[(line, role)] for line in wrap(text, max(1, width), break_on_hyphens=False)]
 
 
 def labelled_lines(
-    label: str, text: str, column: int, width: int, role: str = "accent"
+    label: str, text: str, column: int, width: int, role: ColourRole = "accent"
 ) -> list[StyledText]:
     """Return the lines of a label and its text, which starts in `column`. A long label gets its own line."""
     rows = [[(" " * column, ""), *line] for line in paragraph(text, width - column)]

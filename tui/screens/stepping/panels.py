@@ -133,9 +133,8 @@ def paint_selected(frame: Frame, steps: StepView, box: Box) -> None:
     y = area.y + len(rows) + (0 < len(rows) < area.height - sum(map(len, paragraphs)))
     for lines, role in zip(paragraphs, ("", "muted", "muted"), strict=False):
         if y + len(lines) <= area.bottom:
-            for line in lines:
-                frame.text(area.x, y, line, role)
-                y += 1
+            frame.write_lines(area.x, y, lines, role)
+            y += len(lines)
 
 
 def _transport_rule(message: StepMessage) -> str:
@@ -187,5 +186,4 @@ def paint_replicas(frame: Frame, scene: Scene, state: StepState, box: Box) -> No
         frame.text(note_x, y, text, "good" if replica.newest else "warn")
     lines = wrap(state.forecast, max(10, area.width))
     if len(replicas) + len(lines) <= area.height:
-        for y, line in enumerate(lines, area.bottom - len(lines)):
-            frame.text(area.x, y, line)
+        frame.write_lines(area.x, area.bottom - len(lines), lines)

@@ -113,6 +113,5 @@ def _paint_sentence(frame: Frame, scene: Scene, box: Box, state: StepState, *, t
     lines = wrap(text, max(10, box.width - 4), max_lines=rows, break_on_hyphens=False)
     rest, area = box.split_bottom(max(2, len(lines)) + 2 * titled)
     area = paint_panel(frame, area, "Last step") if titled else area.inset(2, 0)
-    for y, line in enumerate(lines[: area.height], area.y):
-        frame.text(area.x, y, line, "warn" if stale else "")
+    frame.write_lines(area.x, area.y, lines[: area.height], "warn" if stale else "")
     return rest

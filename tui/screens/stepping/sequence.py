@@ -91,10 +91,7 @@ def paint_sequence(frame: Frame, scene: Scene, steps: StepView, box: Box) -> Non
     diagram = SequenceDiagram(tuple(rows), roles if has_roles else {}, frozenset())
     chosen = next((i for i, entry in enumerate(state.history) if entry == steps.choice), None)
     last = len(rows) - 1
-    focus = (
-        chosen
-        if chosen is not None and chosen <= last - area.height + 1 + bool(diagram.roles)
-        else last
-    )
+    last_hidden = last - area.height + 1 + bool(diagram.roles)
+    focus = chosen if chosen is not None and chosen <= last_hidden else last
     style = DiagramStyle(focus, chosen, ascii=scene.glyphs == "ascii", stepping=True)
     paint_diagram(frame, area, diagram, lanes, style)
