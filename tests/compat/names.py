@@ -1,4 +1,4 @@
-"""Checks the name list of an earlier release against the current code.
+"""Checks that every Python name that an earlier release exported still works.
 
 A line of `names.txt` is `module`, `module:name` or `module:Class.member`. The parameters of a
 callable follow in parentheses: `?` marks a default, and `/` and `*` mean what they do in Python.
@@ -27,7 +27,7 @@ _get_from_outside = eval("lambda owner, name: getattr(owner, name)", {})
 
 
 def old(place: str) -> Any:
-    """Return `module:name` as a program outside this project sees it."""
+    """Import and return the object at the path `module:name`, as an external program would."""
     module, _, path = place.partition(":")
     value = import_module(module)
     for name in path.split(".") if path else ():
@@ -62,7 +62,9 @@ def _accepts_keywords(callee: Any, positional: int, keywords: list[str]) -> bool
 
 
 def call_problem(callee: Any, words: list[str]) -> str:
-    """Return why a call with the old parameters in `words` fails, or an empty string."""
+    """Return the reason why `callee` no longer accepts the parameter list `words` of an earlier
+    release, or an empty string if it does.
+    """
     try:
         current = list(signature(callee).parameters.values())
     except (TypeError, ValueError, NameError):  # NameError: a type exists only for type checkers

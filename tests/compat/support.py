@@ -25,20 +25,22 @@ import pytest
 HERE = Path(__file__).parent
 ROOT = HERE.parents[1]
 TOKEN_FILE = HERE / "72649a08" / "tokens.txt"
-"""The test tokens, which are the same for all releases."""
+"""The file with the API access tokens that the tests use for every release."""
 Headers = dict[str, str]
 _WITHOUT_PROXY = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 def each_release_with(file: str) -> pytest.MarkDecorator:
-    """Run a test once for each release that has saved `file`, with its directory as `release`."""
+    """Parametrize a test over the earlier releases whose fixture directory contains `file`. The
+    test receives that directory as `release`.
+    """
     releases = sorted(path.parent for path in HERE.glob(f"*/{file}"))
     assert releases
     return pytest.mark.parametrize("release", releases, ids=lambda path: path.name)
 
 
 class Node(NamedTuple):
-    """A running node, as it announced itself."""
+    """A running node process, with the details that it printed at startup."""
 
     pid: int
     gossip: str
@@ -113,7 +115,8 @@ def started(count: int, *args: object) -> Generator[list[Node]]:
             lines = [json.loads(process.stdout.readline()) for _ in range(count)]
             yield [Node(n["pid"], n["gossip"], n["window"].removeprefix("http://")) for n in lines]
         finally:
-            # `up` must stop its children. A single node would first hand over its partitions.
+            # The `up` command gets SIGTERM, so that it stops its child processes. A single node gets
+            # SIGKILL, because a graceful shutdown would first transfer its partitions.
             process.terminate() if args[0] == "up" else process.kill()
 
 
@@ -132,7 +135,9 @@ def json_keys(value: object, path: str = "") -> set[str]:
 
 
 def missing_keys(release: Path, output: str, current: set[str]) -> set[str]:
-    """Return the keys that `outputs.json` lists for an output and that `current` lacks."""
+    """Return the JSON keys that an earlier release printed, according to its `outputs.json`,
+    and that are missing from `current`.
+    """
     return set(json.loads((release / "outputs.json").read_text("utf-8"))[output]) - current
 
 
@@ -144,7 +149,7 @@ def checked_json(release: Path, output: str, *args: object, **options: Any) -> A
 
 
 def tokens() -> dict[str, str]:
-    """Return the saved test tokens by scope."""
+    """Return the API access token of each permission scope."""
     lines = TOKEN_FILE.read_text("utf-8").splitlines()
     return dict(line.split() for line in lines if not line.startswith("#"))
 

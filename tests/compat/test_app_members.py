@@ -1,4 +1,6 @@
-"""Programs can still use and override the members that have moved from the app to its controllers."""
+"""Tests that external programs can still use and override the attributes and methods that moved
+from the dashboard's app class to its controllers.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Current nodes serve the data directories of earlier releases, to the programs of those releases."""
+"""Tests that current nodes can open data directories from earlier releases, and that client
+programs written for those releases still work.
+"""
 
 from __future__ import annotations
 
@@ -38,8 +40,8 @@ WITH_TOKEN = {"MASTERLESS_TOKEN_FILE": str(TOKEN_FILE)}
 
 
 def kept(release: Path) -> dict[str, Any]:
-    """Return an ETag and a context that a client of the earlier release saved, and the number of
-    stored hints.
+    """Return the values that were saved with an earlier release's data: an ETag, a causal
+    context and the number of stored hints.
     """
     return json.loads((release / "kept.json").read_text("utf-8"))
 

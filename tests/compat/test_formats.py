@@ -27,7 +27,7 @@ PINNED = Path(__file__).with_name("formats.txt")
 
 
 def _inner(shape: inspect.Type) -> Iterator[inspect.Type]:
-    """Yield the component types, down to and including the next struct."""
+    """Yield the types nested in `shape`, without descending into the fields of a struct."""
     yield shape
     if isinstance(shape, inspect.StructType):
         return
@@ -53,7 +53,7 @@ def _lines(place: str, shape: inspect.Type, seen: set[type]) -> Iterator[str]:
 
 
 def formats() -> str:
-    """Return all pinned formats as text."""
+    """Describe the current storage and wire formats, in the layout of `formats.txt`."""
     seen: set[type] = set()
     tags = {body: body.__struct_config__.tag for body in get_args(Message)}
     messages = [f"message {tag} is called {KINDS[body]}" for body, tag in tags.items()]

@@ -27,7 +27,9 @@ def test_every_name_can_be_used_as_before(release: Path) -> None:
 
 @each_release_with("manual_names.txt")
 def test_every_name_in_the_manual_can_be_used_as_before(release: Path) -> None:
-    """`manual_names.txt` also lists the members of the documented types that the API returns."""
+    """The check covers the Python names in the manual, and also the attributes and methods of
+    the documented types that the API returns.
+    """
     found = list(problems(release / "manual_names.txt"))
     assert not found, "\n".join(found)
 

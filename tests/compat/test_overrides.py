@@ -18,7 +18,7 @@ from tests.compat.names import old
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 PROGRAM = "program"
-"""The module name of a class outside this project."""
+"""The `__module__` value that makes a test class look as if an external program defined it."""
 
 
 class Base:
@@ -178,7 +178,9 @@ def test_fields_and_class_keywords_are_unaffected() -> None:
 
 
 def renamed_members() -> list[tuple[Any, str, str]]:
-    """Return the class, the old name and the new name of each renamed member in the tables."""
+    """Return (class, old name, new name) for each class member that the compatibility tables
+    list as renamed.
+    """
     members = [
         (vars(import_module(module)).get(name), old_name, new_name)
         for module, classes in RENAMED.items()
@@ -189,7 +191,8 @@ def renamed_members() -> list[tuple[Any, str, str]]:
     for row in ROWS.values():
         if row.kind == "alias":
             place, _, old_name = row.place.rpartition(".")
-            old(place)  # Importing the class by its old path adds the restored members.
+            # The compatibility layer adds a class's old members when it is imported by its old path.
+            old(place)
             module, name = MOVED.locate(*place.split(":"))
             members.append((vars(import_module(module)).get(name), old_name, row.argument))
     return members

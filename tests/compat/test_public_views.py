@@ -1,4 +1,6 @@
-"""A program outside the project can use the public view types with the field names of 0dc9d3c8."""
+"""Tests that external programs can still use the field names that the public cluster view types
+had in release 0.2.0.
+"""
 
 import warnings
 

@@ -18,9 +18,7 @@ pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 LISTED = {line.split()[0] for line in (HERE / "retired.txt").read_text("utf-8").splitlines()}
 """The removed helper functions and classes, by their import paths in release 72649a08."""
 REMOVED = {place for place, row in ROWS.items() if row.kind == "removed"}
-"""The paths of the retired helpers in both earlier releases, and of the helpers that only 04459d9
-had.
-"""
+"""The import paths of all helpers that earlier releases had and that have since been removed."""
 
 
 def test_every_retired_name_raises_an_error_that_names_its_replacement() -> None:
@@ -37,8 +35,8 @@ def test_import_statement_shows_the_replacement() -> None:
 
 
 def test_no_more_names_are_retired() -> None:
-    """Update the count and the digest only after making a removed name work again, and never in
-    order to remove another name.
+    """The list of removed Python names may only shrink. Update the expected count and hash only
+    after you have made a removed name work again.
     """
     names = sorted(LISTED | REMOVED)
     assert (len(names), sha256(" ".join(names).encode()).hexdigest()[:16]) == (

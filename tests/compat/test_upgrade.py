@@ -101,16 +101,19 @@ async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
             await asyncio.to_thread(nodes.end, name)
             await asyncio.to_thread(nodes.start, name, program, *architecture, *options)
             window = nodes.places[name]["window"]
-            said = await asyncio.to_thread(masterless, "status", window, "--wait", "90", "--json")
-            assert said.returncode == 0, said.stdout + said.stderr
-            status = json.loads(said.stdout)
+            checked = await asyncio.to_thread(
+                masterless, "status", window, "--wait", "90", "--json"
+            )
+            assert checked.returncode == 0, checked.stdout + checked.stderr
+            status = json.loads(checked.stdout)
             assert status["fine"]
             assert [node["state"] for node in status["nodes"]] == ["alive"] * 3
 
         for name in NAMES:
             nodes.start(name, before, *architecture)
         async with Clients([Address(nodes.places[name]["window"]) for name in NAMES]) as clients:
-            if architecture:  # `until_whole` writes with `w=3`, which only `masterless` accepts.
+            # The usual readiness check writes with `w=3`, which clusters with a master reject.
+            if architecture:
                 first = nodes.places["n1"]["window"]
                 ready = await asyncio.to_thread(masterless, "status", first, "--wait", "90")
                 assert ready.returncode == 0, ready.stdout + ready.stderr
@@ -120,11 +123,11 @@ async def test_rolling_upgrade_and_partial_rollback_lose_no_writes(
             for name in NAMES:
                 await replace(name, ROOT, "--keep-places")
             await replace("n1", before)
-            # n1 was stopped without leaving, and nodes of two releases report the incident.
+            # The restart of n1 counts as a failure, which the mixed-version cluster must report.
             window = nodes.places["n2"]["window"]
-            told = await asyncio.to_thread(masterless, "incidents", window, "--json")
-            subjects = [incident["subject"] for incident in json.loads(told.stdout)["incidents"]]
-            assert "n1" in subjects, told.stdout + told.stderr
+            listing = await asyncio.to_thread(masterless, "incidents", window, "--json")
+            subjects = [incident["subject"] for incident in json.loads(listing.stdout)["incidents"]]
+            assert "n1" in subjects, listing.stdout + listing.stderr
             writing.cancel()
             assert await clients.lost() == []
             assert len(clients.acknowledged) > 100

@@ -1,4 +1,4 @@
-"""CI may rerun only the tests that use real processes."""
+"""Tests that CI retries a failed test only if that test starts real processes."""
 
 import shutil
 import subprocess

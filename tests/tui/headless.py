@@ -30,12 +30,12 @@ class FakeHands:
         self.go = asyncio.Event()
         self.refuse = ""
 
-    async def _act(self, said: str) -> str:
+    async def _act(self, request: str) -> str:
         await self.go.wait()
         if self.refuse:
             raise LabError(self.refuse)
-        self.done.append(said)
-        return f"{said}, done"
+        self.done.append(request)
+        return f"{request}, done"
 
     async def inject(self, order: FaultOrder, *nodes: NodeId) -> str:
         return await self._act(" ".join((order, *nodes)))
@@ -86,7 +86,7 @@ async def see_text(pilot: Pilot[int], text: str) -> None:
 
 
 async def see_cluster(pilot: Pilot[int]) -> None:
-    """Wait until the dashboard has processed all pending facts and painted the cluster."""
+    """Wait until the dashboard has processed all pending cluster events and drawn the cluster."""
     app = pilot.app
     assert isinstance(app, MasterlessApp)
     await see(pilot, lambda: is_drawable(app.feed.view) and not app.feed.facts)
@@ -118,5 +118,5 @@ async def see_notice(pilot: Pilot[int], *parts: str) -> str:
 
 
 def letters(text: str) -> list[str]:
-    """Return the names of the keys that type the text."""
+    """Convert a text to the key presses that type it."""
     return ["space" if c == " " else c for c in text]

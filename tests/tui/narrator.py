@@ -1,4 +1,4 @@
-"""A scripted cluster that generates consistent facts in virtual time.
+"""A fake cluster that generates, in virtual time, the events (facts) that real nodes report.
 
 It tracks each node's membership view, hint counts and sequence numbers. A scenario in
 `tests.tui.story` decides what happens and when.
@@ -53,7 +53,9 @@ from tui.view.model import LAB, OBSERVER
 MS: Final = 1_000
 SECOND: Final = 1_000_000
 START: Final = 1_767_269_640_000_000
-"""2026-01-01 12:14:00 UTC, a multiple of every period."""
+"""The start time of every scenario, 2026-01-01 12:14:00 UTC. It is divisible by every reporting
+interval.
+"""
 
 QUIET: Final = START + 62 * SECOND
 """Nodes that start after this time restore keys from their data directories."""
@@ -67,7 +69,9 @@ def names(count: int) -> list[NodeId]:
 
 
 class Teller:
-    """Generates consistent facts, and stores them in `facts`."""
+    """A fake cluster that generates the events that real nodes would report, and stores them in
+    `facts`.
+    """
 
     succeeding = True
     """Whether the workload's operations succeed."""
@@ -92,7 +96,7 @@ class Teller:
         self.down: set[NodeId] = set()
         self.load = 36.0
         self.chatter = 4
-        """Traced messages per quarter of a second, in the whole cluster."""
+        """Number of messages that the whole cluster traces every 250 ms."""
         self.acknowledged = 0
         self.refused = 0
         self.audited = 0
@@ -104,7 +108,9 @@ class Teller:
     def say(
         self, node: NodeId, at: int, payload: Payload, causes: tuple[FactId, ...] = ()
     ) -> FactId:
-        """Add a fact. `sorted` assigns its final sequence number."""
+        """Record an event that a node reports. The method `sorted` later assigns its sequence
+        number.
+        """
         epoch = self.epoch.get(node, START)
         seq = self._seq[node, epoch] = self._seq.get((node, epoch), 0) + 1
         basis = "inferred" if node == OBSERVER else "reported"
@@ -112,7 +118,7 @@ class Teller:
         return FactId(node, epoch, seq)
 
     def sorted(self) -> tuple[Fact, ...]:
-        """Return all facts in time order, with consecutive sequence numbers for each node."""
+        """Return all events in time order, with consecutive sequence numbers for each node."""
         ordered = sorted(self.facts, key=lambda fact: fact.at)
         seq: dict[tuple[NodeId, int], int] = {}
         renamed: dict[FactId, FactId] = {}
@@ -162,7 +168,7 @@ class Teller:
         self.snapshot(name, at + 130 * MS)
 
     def snapshot(self, name: NodeId, at: int) -> None:
-        """Add a snapshot of a node."""
+        """Record an event in which a node reports its full state."""
         own = self.claim(name, ALIVE)
         fates = [KnownMember(own, self.epoch[name], 0)]
         fates += [
@@ -178,7 +184,7 @@ class Teller:
         self.say(name, at, payload)
 
     def kill(self, name: NodeId, at: int) -> None:
-        """Kill a node, and add the facts that observers report."""
+        """Kill a node, and record the events that report the kill."""
         self.say(LAB, at, FaultInjected("kill", name))
         self.say(LAB, at + 4 * MS, ProcessObserved(name, "gone", 0, Address("")))
         self.say(OBSERVER, at + 9 * MS, WindowClosed(name))
@@ -194,9 +200,9 @@ class Teller:
         old = self.beliefs[node].get(claim.name)
         self.beliefs[node][claim.name] = claim
         self.since[node, claim.name] = at
-        told = NodeId(teller) if teller else node
+        reporter = NodeId(teller) if teller else node
         state = old.state if old is not None else None
-        changed = self.say(node, at, MemberChanged(claim, state, via, told))
+        changed = self.say(node, at, MemberChanged(claim, state, via, reporter))
         if claim.state is SUSPECT:
             crashed = claim.name in self.down
             evidence: SuspicionEvidence = "refused" if crashed else "silent"
@@ -214,8 +220,8 @@ class Teller:
                 if other != node and node not in self.down:
                     late = at + (index * 37 + int(other[1:]) * 23) * MS
                     seed = NodeId("n1")
-                    told = seed if node != seed and other != seed else other
-                    self.believe(node, late, self.claim(other, ALIVE), "pushpull", told)
+                    reporter = seed if node != seed and other != seed else other
+                    self.believe(node, late, self.claim(other, ALIVE), "pushpull", reporter)
         for index, node in enumerate(self.names):
             self.say(node, at + (420 + index * 11) * MS, RingChanged(self.ring(node), 38, 0))
 
@@ -321,7 +327,9 @@ class Teller:
         self.say(node, at, payload)
 
     def trees(self, node: NodeId, at: int) -> tuple[TreeComparison, ...]:
-        """Return the anti-entropy comparisons. Undelivered hints count as differences."""
+        """Return the results of a node's Merkle tree comparisons with its peers. Replicas
+        differ while hints are undelivered.
+        """
         compared = at - at % (2 * SECOND)
         differ = {n: int(any(held.get(n) for held in self.hints.values())) for n in self.names}
         return tuple(
@@ -339,7 +347,9 @@ class Teller:
         )  # fmt: skip
 
     def _chatter(self, at: int) -> None:
-        """Add traced messages, as reported by the sender and by the receiver if it is running."""
+        """Record sample messages between nodes. Each has a send event, and also a receive event
+        if the receiver is running.
+        """
         alive = [n for n in self.names if n not in self.down and self.epoch[n]]
         if len(alive) < 2:
             return
@@ -385,7 +395,7 @@ def times(count: int, most_us: int, last_us: int) -> DurationBuckets:
 
 @lru_cache(maxsize=32)
 def whole(members: tuple[NodeId, ...]) -> RingTable:
-    """Return the table of a cluster in which every node stores every partition."""
+    """Return the partition table of a cluster in which every node stores every partition."""
     kind = ArchitectureConfig(kind="failover", founders=members)
     ring = build_layout(kind, DEMO.ring, members)
     everybody = tuple(range(len(ring.members)))

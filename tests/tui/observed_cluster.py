@@ -1,4 +1,6 @@
-"""A synthetic external system with groups, named rings, traffic and named processes."""
+"""A fake third-party cluster that reports membership groups, hash rings, network traffic and
+registered processes.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +63,7 @@ class ObservedCluster:
     def __init__(self, names: Sequence[NodeId] = NAMES) -> None:
         self.names, self.down = names, set[NodeId]()
         self.slow = set[NodeId]()
-        """The nodes that miss each poll without an error."""
+        """The nodes that are too slow to respond to a poll, but whose connections don't fail."""
         self.rings = {"orders": even_layout(names), "users": even_layout(names, 4, 2)}
         self.overrides: dict[NodeId, dict[str, Any]] = {}
         """Fields of `PolledNode` that replace the defaults, by node."""

@@ -34,7 +34,9 @@ def assert_golden(name: str, frame: Frame) -> None:
 
 
 def assert_golden_body(name: str, frame: Frame) -> None:
-    """Compare only the screen's own rows. The tabs, verdict and footer have their own golden files."""
+    """Compare a frame with its golden file, except for the header and footer rows, which have
+    their own golden files.
+    """
     box = body_box(frame.width, frame.height)
     top, bottom = box.y, box.bottom
     cropped = Frame(frame.width, bottom - top)

@@ -1,4 +1,4 @@
-"""Scenarios in which a scripted cluster (`tests.tui.narrator`) opens, moves and loses rooms.
+"""Scenarios in which a fake cluster starts, moves and loses rooms (named actor processes).
 
 For example, `view_at(EMPTYING, fallen)` has forty rooms, shortly after n4 was killed.
 """
@@ -48,7 +48,7 @@ HEALED: Final = KILLED + 8 * SECOND
 
 
 class Landlord(Teller):
-    """A scripted cluster whose nodes run rooms."""
+    """A fake cluster whose nodes run rooms, which are named actor processes."""
 
     def __init__(self, nodes: int = 5) -> None:
         super().__init__(nodes)
@@ -84,7 +84,7 @@ class Landlord(Teller):
         return [room for room, (where, _) in self.rooms.items() if where == node]
 
     def hand(self, room: str, to: NodeId, at: int, lost: int = 4 * MS) -> None:
-        """Add a live handoff, as reported by both nodes."""
+        """Move a running room to the node `to`, and record the events that both nodes report."""
         source, token = self.rooms[room]
         size = self.sizes[room]
         self.say(source, at, RoomMoveBegan(room, token, to, size))
@@ -108,24 +108,24 @@ class Landlord(Teller):
     def pulse(self, node: NodeId, at: int, period: int) -> None:
         """Add a periodic report that includes the node's room counters."""
         super().pulse(node, at, period)
-        told = self.facts[-1]
-        assert isinstance(told.payload, PulseReported)
+        report = self.facts[-1]
+        assert isinstance(report.payload, PulseReported)
         count = len(self.held_by(node))
         tally = RoomCounts(count, queued=3, longest=2, answered=2 * count, checkpoints=count)
         if not count:
             tally = NO_ROOMS
-        self.facts[-1] = replace(told, payload=replace(told.payload, rooms=tally))
+        self.facts[-1] = replace(report, payload=replace(report.payload, rooms=tally))
 
     def snapshot_with_rooms(self, node: NodeId, at: int) -> None:
         """Add a snapshot of a node that includes its rooms."""
         self.snapshot(node, at)
-        told = self.facts[-1]
-        assert isinstance(told.payload, SnapshotTaken)
+        report = self.facts[-1]
+        assert isinstance(report.payload, SnapshotTaken)
         rows = tuple(
             RoomRow(room, "quiz", self.rooms[room][1], "serving", self.sizes[room], 0, at)
             for room in self.held_by(node)
         )
-        self.facts[-1] = replace(told, payload=replace(told.payload, rooms=rows))
+        self.facts[-1] = replace(report, payload=replace(report.payload, rooms=rows))
 
 
 def settled(count: int, nodes: int = 5) -> Landlord:
@@ -156,7 +156,9 @@ def fallen() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def thousand() -> tuple[Fact, ...]:
-    """Return the facts of the scenario `fallen`, but with a thousand rooms."""
+    """Return the events of a cluster with 1,000 rooms, in which n4 is killed and its rooms
+    restart on other nodes.
+    """
     return _fallen(1_000)
 
 
@@ -226,7 +228,9 @@ def twins() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def stopped() -> tuple[Fact, ...]:
-    """Forty rooms. n4 is paused and declared dead after 3.6 s, and its rooms restart elsewhere."""
+    """Return the events of a cluster with 40 rooms, in which n4 is paused and declared dead
+    after 3.6 s. Its rooms restart on other nodes.
+    """
     teller = settled(40)
     teller.say(LAB, KILLED, FaultInjected("pause", N4))
     teller.say(LAB, KILLED, ProcessObserved(N4, "paused", 4104, Address("")))

@@ -1,4 +1,6 @@
-"""The actions that the footer offers, and the shortcuts that pick a target themselves."""
+"""Tests of the keyboard shortcuts that the footer lists, and of those that choose their target
+node automatically.
+"""
 
 from __future__ import annotations
 

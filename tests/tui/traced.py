@@ -1,4 +1,6 @@
-"""The trace of five simulated nodes, and scenes that show its message sequences."""
+"""Test data: the messages traced in a simulated five-node cluster, and dashboard states that
+display them.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ KEY = b"room:7/a1"
 
 @lru_cache(maxsize=1)
 def told() -> tuple[tuple[Fact, ...], int]:
-    """Return the facts and the end time of a put, a get, the death of a replica and another put."""
+    """Simulate a put, a get, the death of a replica and another put. Return the reported events
+    and the end time.
+    """
     world = World(5, seed=6)
     world.until(world.agreed, 20, "one view")
     world.run(2)
@@ -73,7 +77,9 @@ def put(number: int) -> Scene:
 
 
 def missed() -> Scene:
-    """Return a scene of the write that a replica missed, with its first message selected."""
+    """Return a dashboard state that shows the write that a dead replica missed, with its first
+    message selected.
+    """
     scene = put(-1)
     assert scene.story_selection.story is not None
     return replace(
@@ -90,5 +96,5 @@ def death() -> Scene:
 
 
 def looked(scene: Scene, **how: Any) -> Scene:
-    """Return a copy of the scene in which the given fields of the selection are replaced."""
+    """Return a copy of the scene with the given fields of `scene.story_selection` replaced."""
     return replace(scene, story_selection=replace(scene.story_selection, **how))

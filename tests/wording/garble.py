@@ -1,4 +1,4 @@
-"""Proves that text is output only, by running the tests on a copy whose messages are garbled.
+"""Checks that no code depends on the wording of messages, by testing a copy with scrambled text.
 
     .venv/bin/python -m tests.wording.garble [PYTEST ARGS...]
 
@@ -61,7 +61,9 @@ def find_literal_values(tree):
 
 
 def find_exempt_nodes(tree, lines):
-    """Yield the syntax nodes whose strings are not messages."""
+    """Yield the AST nodes whose strings must not be scrambled, because users don't read them as
+    messages.
+    """
     for node in ast.walk(tree):
         match node:
             case ast.Expr(value=ast.Constant()) | ast.MatchValue() | ast.Compare():

@@ -34,10 +34,10 @@ def test_every_state_has_a_distinct_glyph_or_label(glyphs: GlyphSet) -> None:
     states = (shapes.alive, shapes.suspect, shapes.dead, shapes.left, shapes.joining, shapes.silent)
     assert len(set(states)) == len(states)
     words: tuple[StateName, ...] = get_args(StateName)
-    said = {(NodeState(word, 1, 1).glyph(glyphs), word) for word in words}
-    assert len(said) == len(words)
+    symbols = {(NodeState(word, 1, 1).glyph(glyphs), word) for word in words}
+    assert len(symbols) == len(words)
     # The glyph for alive must be unique, because some screens show no label.
-    assert [word for shape, word in sorted(said) if shape == shapes.alive] == ["alive"]
+    assert [word for shape, word in sorted(symbols) if shape == shapes.alive] == ["alive"]
 
 
 @pytest.mark.parametrize("glyphs", SETS)
@@ -59,7 +59,11 @@ def test_every_screen_converts_to_ascii_at_the_same_width() -> None:
             plain = ascii_only(line)
             assert plain.isascii(), f"{name}: {line}"
             assert len(plain) == len(line)
-            unknown = {char for char, told in zip(line, plain, strict=True) if told == "?" != char}
+            unknown = {
+                char
+                for char, converted in zip(line, plain, strict=True)
+                if converted == "?" != char
+            }
             assert not unknown - {SETS["braille"].suspect}, (
                 f"{name} needs a plain form of {unknown}"
             )

@@ -19,7 +19,9 @@ TAG = NodeBadge("+", ("t",), "warn")
 
 
 def nodes(count: int, first: int = 1) -> tuple[NodeBox, ...]:
-    """Return node boxes of the maximum size. Each has a tag, and every third node is down."""
+    """Return `count` nodes that take the most space in the diagram: each has a badge, and every
+    third node is down.
+    """
     return tuple(
         NodeBox(f"m{n}", f"m{n}", "up" if n % 3 else "down", "" if n % 3 else "✕", "", (TAG,))
         for n in range(first, first + count)
@@ -27,7 +29,9 @@ def nodes(count: int, first: int = 1) -> tuple[NodeBox, ...]:
 
 
 def named_boxes(drawing: ClusterDiagram, size: tuple[int, int]) -> dict[str, Box]:
-    """Return the boxes of the named nodes, after checking that each is intact and separate."""
+    """Return the rectangle of each labelled node, after checking that it is fully drawn and
+    overlaps no other node.
+    """
     frame = draw_cluster(drawing, *size)
     boxes = {str(h.target): Box(h.x, h.y, h.width, h.height) for h in frame.hits if h.width > 1}
     for name, box in boxes.items():

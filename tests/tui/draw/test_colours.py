@@ -52,7 +52,7 @@ def written(frame: Frame) -> set[Ink]:
 def test_colour_metrics_match_published_values() -> None:
     assert contrast("#000000", "#ffffff") == pytest.approx(21.0)
     assert contrast("#767676", "#ffffff") == pytest.approx(4.54, abs=0.01)
-    # Sharma, Wu, Dalal 2005, table 1, pairs 1, 7, 17 and 25.
+    # The expected values are from Sharma, Wu and Dalal 2005, table 1 (pairs 1, 7, 17 and 25).
     assert difference((50, 2.6772, -79.7751), (50, 0, -82.7485)) == pytest.approx(2.0425, abs=1e-4)
     assert difference((50, 0, 0), (50, -1, 2)) == pytest.approx(2.3669, abs=1e-4)
     assert difference((50, 2.5, 0), (73, 25, -18)) == pytest.approx(27.1492, abs=1e-4)
@@ -91,7 +91,7 @@ def test_every_text_role_has_enough_contrast_on_every_muted_background(
     theme = Theme(depth, palette)
     colours = COLOURS[palette]
     roles = [r for r in colours.roles if not r.endswith(".bg") and r not in DECORATION]
-    # These roles have their own background colour.
+    # Skip the text colours that are never drawn on the default background.
     roles = [role for role in roles if role not in ("badge", "frozen")]
     for role in [*roles, *(f"owner{number}" for number in range(8))]:
         for behind in ("", "selected.bg"):

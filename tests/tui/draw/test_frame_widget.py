@@ -15,7 +15,7 @@ from tui.draw.themes import Appearance
 
 SIZE = 30, 8
 INKS = [ink_index(Ink(role)) for role in ("", "good", "owner3")]
-TOLD = re.compile(r"\x1b\[(\d+)(?:;(\d+))?H|\x1b\[([\d;]*)m|(.)")
+OUTPUT_TOKEN = re.compile(r"\x1b\[(\d+)(?:;(\d+))?H|\x1b\[([\d;]*)m|(.)")
 
 
 class Canvas(App[None]):
@@ -37,8 +37,8 @@ class Terminal:
 
     def write(self, text: str) -> None:
         row, column, code = 0, 0, ""
-        for told in TOLD.finditer(text):
-            line, place, style, char = told.groups()
+        for token in OUTPUT_TOKEN.finditer(text):
+            line, place, style, char = token.groups()
             if line:
                 row, column = int(line) - 1, int(place or 1) - 1
             elif char:
@@ -72,7 +72,7 @@ async def test_incremental_updates_equal_a_full_repaint() -> None:
             for _ in range(random.randrange(3)):
                 view.move(cells(9))
             terminal.write(view.render_changes())
-            anew = Terminal(view)
-            anew.repaint()
-            assert terminal.cells == anew.cells
+            repainted = Terminal(view)
+            repainted.repaint()
+            assert terminal.cells == repainted.cells
             assert len(terminal.cells) == width * height

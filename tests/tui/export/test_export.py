@@ -137,7 +137,7 @@ def test_export_option_without_export_is_rejected(
 def test_animation_stops_at_the_end_of_the_recording(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Frames after the end would show all nodes as silent."""
+    """A frame after the end of the recording would wrongly show all nodes as unresponsive."""
     file = tmp_path / "A.CAST"
     words = ["--at", "4", "--for", "60", "--glyphs", "ascii"]
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
@@ -217,8 +217,8 @@ async def test_html_export_plays_every_screen_and_explains_its_terms(tmp_path: P
             "document.querySelector('[data-word=Suspect]')"
             ".dispatchEvent(new MouseEvent('click', {bubbles: true}))"
         )
-        said = await page.evaluate("document.getElementById('meaning').textContent")
-        assert said.startswith("Suspect – ")
+        output = await page.evaluate("document.getElementById('meaning').textContent")
+        assert output.startswith("Suspect – ")
         address = await page.evaluate("location.href")
         phone = await browser.open(address, size=(390, 760), phone=True)
         await phone.until(f"{shown}.includes('Suspect')")
@@ -236,7 +236,7 @@ def test_animation_starts_before_the_first_mark(
     assert masterless.main(["replay", str(RECORDING), "--export", str(file), *words]) == 0
     _head, first, *rest = map(json.loads, file.read_text().splitlines())
     assert "HEALTHY" in first[2]
-    assert "DEGRADED" in "".join(said for _at, _o, said in rest)
+    assert "DEGRADED" in "".join(output for _at, _o, output in rest)
     assert "home, 3 s" in capsys.readouterr().out
 
 
@@ -244,7 +244,9 @@ def test_animation_starts_before_the_first_mark(
 def test_html_export_is_animated_unless_a_time_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """A frame at the time of the first mark would show a failure that has lasted 0 ms."""
+    """A still image of the first recorded event would be useless, because the failure has only
+    just begun.
+    """
     words = ["replay", str(RECORDING), "--export", str(tmp_path / "a.html")]
     assert masterless.main(words) == 0
     assert re.search(r", [\d.]+ s, ", capsys.readouterr().out)
@@ -255,7 +257,7 @@ def test_html_export_is_animated_unless_a_time_is_given(
 def test_bundled_recording_is_exported_from_its_first_frame(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The first marks of this recording are earlier than the start of its nodes."""
+    """In this recording, the first timeline events happen before any node has started."""
     recording = str(ROOT / "talk" / "slides" / "road.rec")
     export_to = ["replay", recording, "--export", str(tmp_path / "a.svg")]
     assert masterless.main(export_to) == 0

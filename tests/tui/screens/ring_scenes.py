@@ -1,4 +1,6 @@
-"""Clusters of any size and a Redis cluster, built directly as views for the tests of the ring."""
+"""Test data for the ring diagram: the states of masterless clusters of any size and of a Redis
+cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Screens choose their panels from one health assessment, and run no health check themselves."""
+"""Tests that the screens reuse one cached result of the health checks instead of running the
+checks again.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +38,7 @@ def scene_of(situation: str) -> Scene:
 @pytest.mark.parametrize("situation", ["healthy", "dead", "split", "external"])
 def test_no_screen_runs_a_check_after_the_assessment(situation: str) -> None:
     scene = scene_of(situation)
-    # Copy the view, so that its assessment isn't cached.
+    # Health results are cached by object identity, so a copy of the view forces the checks to run.
     scene = replace(scene, view=replace(scene.view))
     codes, calls = {check.__code__ for check in CHECKS}, Counter[str]()
 

@@ -40,20 +40,22 @@ from tui.screens.chrome.layout import body_box
 from tui.screens.compare.screen import paint, render_comparison, result_cells
 
 LASTING = 18 * SECOND
-HURT = (3_300 * MS, 12 * SECOND)
-# Successful operations out of twenty per quarter second while the network is split.
+FAULT_US = (3_300 * MS, 12 * SECOND)
+# How many of the 20 operations in each 250 ms succeed during the network partition, by architecture.
 DURING: dict[ArchitectureName, int] = {
     "single": 8, "primary": 0, "failover": 20, "majority": 12, "masterless": 20,
 }  # fmt: skip
 
 
 def row(name: ArchitectureName) -> ArchitectureResult:
-    """Return a synthetic result."""
+    """Return made-up benchmark results for one architecture."""
     buckets: list[OutcomeCounts] = []
     for began in range(0, LASTING, BUCKET_US):
-        hurt = HURT[0] <= began < HURT[1]
-        startled = name in ("failover", "majority") and hurt and began < HURT[0] + SECOND
-        ok = 0 if startled else DURING[name] if hurt else 20
+        is_faulty = FAULT_US[0] <= began < FAULT_US[1]
+        is_electing = (
+            name in ("failover", "majority") and is_faulty and began < FAULT_US[0] + SECOND
+        )
+        ok = 0 if is_electing else DURING[name] if is_faulty else 20
         buckets.append(OutcomeCounts(began, ok, 20 - ok))
     ok = sum(bucket.ok for bucket in buckets)
     total = OutcomeCounts(0, ok, 20 * len(buckets) - ok)
@@ -63,7 +65,9 @@ def row(name: ArchitectureName) -> ArchitectureResult:
         until=LASTING,
         total=total,
         buckets=tuple(buckets),
-        longest_outage=Outage(HURT[0], HURT[1] if name == "primary" else HURT[0] + 600 * MS),
+        longest_outage=Outage(
+            FAULT_US[0], FAULT_US[1] if name == "primary" else FAULT_US[0] + 600 * MS
+        ),
         acknowledged=1_302 if lossy else 940,
         lost_count=212 if lossy else 0,
         stale_count=43 if lossy else 0,
@@ -72,7 +76,7 @@ def row(name: ArchitectureName) -> ArchitectureResult:
     return ArchitectureResult(
         architecture=name,
         measures=measures,
-        during=OutcomeCounts(HURT[0]),
+        during=OutcomeCounts(FAULT_US[0]),
         asked=(),
         moved=KeyMoves(replicas=192, replicas_moved=265 if name == "primary" else 0),
         discards=(),
@@ -95,10 +99,10 @@ def comparison(rows: int = 5) -> Comparison:
         lasting_us=LASTING,
         rate_per_s=80.0,
         marks=(
-            ScheduleEvent(HURT[0], "n1 n2 | n3 n4 n5", harm=True),
-            ScheduleEvent(HURT[1], "one network again", harm=False),
+            ScheduleEvent(FAULT_US[0], "n1 n2 | n3 n4 n5", harm=True),
+            ScheduleEvent(FAULT_US[1], "one network again", harm=False),
         ),
-        hurt_us=HURT,
+        hurt_us=FAULT_US,
         rows=tuple(row(name) for name in ARCHITECTURES[:rows]),
     )
 
@@ -214,39 +218,39 @@ def test_results_are_kept_while_another_schedule_runs() -> None:
 
 def test_faults_are_not_offered_where_no_node_can_be_chosen() -> None:
     scene = scene_of(WHOLE)
-    said = "".join(text for text, _, _ in build_footer_parts(scene, "compare", 120))
-    assert "kill" not in said
-    assert "enter run" in said
+    output = "".join(text for text, _, _ in build_footer_parts(scene, "compare", 120))
+    assert "kill" not in output
+    assert "enter run" in output
     assert "enter run" not in "".join(text for text, _, _ in build_footer_parts(scene, "home", 120))
 
 
 @pytest.mark.slow
 async def test_worker_process_reports_a_comparison_row_by_row() -> None:
-    told: list[Comparison] = []
-    whole = await compare_player.run_comparison("kill-one", 1, told.append)
-    assert [len(each.rows) for each in told] == [0, 1, 2, 3, 4, 5]
-    assert whole == told[-1]
+    updates: list[Comparison] = []
+    whole = await compare_player.run_comparison("kill-one", 1, updates.append)
+    assert [len(each.rows) for each in updates] == [0, 1, 2, 3, 4, 5]
+    assert whole == updates[-1]
     assert [each.architecture for each in whole.rows] == list(ARCHITECTURES)
     assert all(each.measures.total.attempted_count > 0 for each in whole.rows)
 
 
 @pytest.mark.slow
 async def test_cancelling_leaves_no_child_process() -> None:
-    said: list[str] = []
+    output: list[str] = []
     one_is_there = asyncio.Event()
 
     def changed() -> None:
         if player.state.rows_done:
             one_is_there.set()
 
-    player = CompareController(changed, said.append)
+    player = CompareController(changed, output.append)
     before = children()
     player.press("run")
     assert player.state.playing == "split-2-3"
     await one_is_there.wait()
     assert len(children() - before) == 1
     player.press("run")
-    (notice,) = said
+    (notice,) = output
     assert "split-2-3" in notice
     assert len(children() - before) == 1
     await player.stop()

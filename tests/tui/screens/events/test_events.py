@@ -86,11 +86,11 @@ def test_routine_maintenance_reaches_the_panel_only_through_a_filter() -> None:
 def busy(lines: int) -> Scene:
     """Return a scene with `lines` events, five per second, that end at the current time."""
     now = START + 3_600 * SECOND
-    said = tuple(
+    log = tuple(
         EventLine(now - i * 200_000, NodeId("n1"), f"read repaired quiz/{i}", "plain")
         for i in reversed(range(lines))
     )
-    return replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=said), now=now)
+    return replace(scene_at(QUIET), view=replace(scene_at(QUIET).view, events=log), now=now)
 
 
 @pytest.mark.parametrize("width", [80, 120])

@@ -22,7 +22,7 @@ from tui.view.model import ClusterView
 GOSSIP = DEMO.membership
 
 
-def said(scene: Scene, width: int = 120, height: int = 36) -> str:
+def screen_text(scene: Scene, width: int = 120, height: int = 36) -> str:
     return "\n".join(paint(scene, width, height).lines())
 
 
@@ -33,10 +33,10 @@ def played(nodes: int, rng: Random) -> list[int]:
     while len(knows) < nodes:
         at, teller = heappop(turns)
         others = [n for n in range(nodes) if n != teller]
-        for told in rng.sample(others, GOSSIP.gossip_fanout):
-            if told not in knows:
-                knows[told] = at
-                heappush(turns, (at + rng.randrange(GOSSIP.gossip_period_us), told))
+        for receiver in rng.sample(others, GOSSIP.gossip_fanout):
+            if receiver not in knows:
+                knows[receiver] = at
+                heappush(turns, (at + rng.randrange(GOSSIP.gossip_period_us), receiver))
         heappush(turns, (at + GOSSIP.gossip_period_us, teller))
     return sorted(knows.values())
 
@@ -89,16 +89,16 @@ def test_observed_times_are_shown_beside_predicted_times() -> None:
     assert found.observed_us == (0, 62 * MS, 84 * MS)
     assert found.time_to_half_us == 62 * MS
     assert not found.has_reached_all_nodes
-    shown = said(scene)
+    shown = screen_text(scene)
     assert "reached 3 of 4  predicted 122 ms" in shown
-    assert "reached 4 in 122 ms" in said(scene_at(DEAD))
+    assert "reached 4 in 122 ms" in screen_text(scene_at(DEAD))
 
 
 @pytest.mark.wording
 def test_narrow_screen_shows_a_one_line_summary() -> None:
     line = "reached 4 in 122 ms  predicted 50 ms"
-    assert line in said(scene_at(DEAD), 80, 24)
-    assert "reached 3 of 4  predicted 122 ms" in said(scene_at(SUSPECTED), 80, 24)
+    assert line in screen_text(scene_at(DEAD), 80, 24)
+    assert "reached 3 of 4  predicted 122 ms" in screen_text(scene_at(SUSPECTED), 80, 24)
 
 
 @pytest.mark.wording
@@ -107,7 +107,7 @@ def test_without_a_profile_or_news_nothing_is_predicted() -> None:
     nodes = {name: replace(node, profile="") for name, node in scene.view.nodes.items()}
     unknown = replace(scene, view=replace(scene.view, nodes=nodes))
     assert spread_comparison(unknown) is None
-    assert "predicted" not in said(unknown)
-    assert "reached 4 in 122 ms" in said(unknown)
+    assert "predicted" not in screen_text(unknown)
+    assert "reached 4 in 122 ms" in screen_text(unknown)
     alone = {NodeId("n1"): scene.view.nodes[NodeId("n1")]}
     assert spread_comparison(Scene(ClusterView(nodes=alone), DEAD + SECOND)) is None

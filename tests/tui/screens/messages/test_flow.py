@@ -1,4 +1,6 @@
-"""The true-scale diagram of the Messages tab: node lanes, message lines and omitted idle time."""
+"""Tests of the message diagram that is drawn to scale in time: its line per node, its message
+lines and its omitted idle periods.
+"""
 
 from __future__ import annotations
 
@@ -69,13 +71,13 @@ def test_diagram_matches_golden_file(moment: str, width: int, height: int) -> No
     st.integers(0, 5),
 )
 def test_frame_has_the_requested_size_at_any_time(
-    width: int, height: int, tell: Callable[[], tuple[Fact, ...]], at: int, steps: int
+    width: int, height: int, scenario: Callable[[], tuple[Fact, ...]], at: int, steps: int
 ) -> None:
-    scene = scene_at(at, tell)
-    look = scene.story_selection
+    scene = scene_at(at, scenario)
+    selection = scene.story_selection
     for _ in range(steps):
-        look = select_adjacent_step(scene.view, at, look, +1)
-    frame = paint(replace(scene, story_selection=look), width, height)
+        selection = select_adjacent_step(scene.view, at, selection, +1)
+    frame = paint(replace(scene, story_selection=selection), width, height)
     assert [len(row) for row in frame.chars] == [width] * height
     assert [len(row) for row in frame.inks] == [width] * height
     assert_known_roles(frame)
@@ -131,13 +133,13 @@ def test_belief_from_an_untraced_message_names_its_source() -> None:
     assert story is not None
     trace = scene.view.trace
     kept = [fact for chunk in trace.chunks for fact in chunk.facts()] + list(trace.tail)
-    told = 0
+    gossiped = 0
     for fact in kept:
         if isinstance(fact.payload, MemberChanged) and fact.payload.reporter not in (fact.node, ""):
-            told += 1
-            said = describe_cause(story, TraceStep(fact, ()))
-            assert said == f"reported by {fact.payload.reporter} in a message that was not traced"
-    assert told
+            gossiped += 1
+            cause = describe_cause(story, TraceStep(fact, ()))
+            assert cause == f"reported by {fact.payload.reporter} in a message that was not traced"
+    assert gossiped
 
 
 def test_the_picture_does_not_change_within_its_slot() -> None:
@@ -206,18 +208,18 @@ def test_untraced_gossip_is_drawn_from_its_source() -> None:
     story = displayed_trace(scene.view, scene.now, scene.story_selection)
     assert story is not None
     ways = untraced_message_lines(story)
-    told = {
+    gossiped = {
         (step.fact.payload.reporter, step.fact.node)
         for step in story.steps
         if isinstance(step.fact.payload, MemberChanged)
         and step.fact.payload.reporter not in ("", step.fact.node)
     }
-    assert {(way.source, way.to) for way in ways} == told
-    assert told
+    assert {(way.source, way.to) for way in ways} == gossiped
+    assert gossiped
     assert all(way.received is not None and way.sent <= way.received for way in ways)
     knew = {step.fact.node: step.fact.at for step in story.steps
             if isinstance(step.fact.payload, MemberChanged)}  # fmt: skip
-    assert all(way.source in knew for way in ways), "who told it had learned it"
+    assert all(way.source in knew for way in ways), "a sender must have learned the change first"
     bare = replace(story, steps=tuple(s for s in story.steps if not is_told(s)))
     expired = replace(scene, view=replace(scene.view, trace=Trace()))
     frames = [
@@ -257,7 +259,7 @@ def test_replica_without_traced_messages_is_still_drawn() -> None:
     shown = text(paint(scene, 120, 36))
     assert f"{joined(end.payload.replicas)} stored it" in shown
     quiet = shown.split(" took no part")[0].splitlines()[-1]
-    assert copy not in quiet.split(), "who is named is not said to be quiet"
+    assert copy not in quiet.split(), "a node in the trace must not be listed as idle"
     frame = paint(scene, 120, 36)
     rows = {hit.target: hit.y for hit in frame.hits if hit.x == 1 and hit.y > 2}
     step = 1 if rows[copy] < rows[end.node] else -1

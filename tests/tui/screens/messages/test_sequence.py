@@ -1,4 +1,4 @@
-"""The sequence diagram, on the Messages tab and in the Overview's panel."""
+"""Tests of the sequence diagram that the Messages tab and the Overview tab show."""
 
 from __future__ import annotations
 

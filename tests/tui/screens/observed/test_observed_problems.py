@@ -1,4 +1,6 @@
-"""Tests that the screens of an external system agree with its findings."""
+"""Tests that the screens for a third-party cluster are consistent with the problems that its
+health checks report.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,9 @@ from tui.view.format import abbreviate_names
 
 
 def polled(names: tuple[NodeId, ...] = NAMES, down: Collection[NodeId] = ()) -> ObservedCluster:
-    """Return a cluster with rings and traffic, but without groups and named processes."""
+    """Return a fake cluster that reports hash rings and network traffic, but no membership
+    groups or registered processes.
+    """
     cluster = ObservedCluster(names)
     cluster.fields, cluster.down = {}, set(down)
     cluster.overrides = {name: {"groups": ()} for name in names}
@@ -36,8 +40,8 @@ def polled(names: tuple[NodeId, ...] = NAMES, down: Collection[NodeId] = ()) -> 
     return cluster
 
 
-def report(cluster: ObservedCluster, *troubles: Finding) -> None:
-    cluster.fields["findings"] = troubles
+def report(cluster: ObservedCluster, *problems: Finding) -> None:
+    cluster.fields["findings"] = problems
     cluster.poll(2)
 
 

@@ -48,7 +48,9 @@ def healthy(names: tuple[NodeId, ...] = NAMES) -> ObservedCluster:
 
 
 def failing(names: tuple[NodeId, ...] = NAMES) -> ObservedCluster:
-    """Return a cluster with a dead node, a duplicate name, and a node with its own ring and group."""
+    """Return a cluster with three problems: a node is dead, two processes have the same name,
+    and one node disagrees about the ring and a group's members.
+    """
     cluster, (a, b, c, d) = healthy(names), names[:4]
     moved = tuple(replace(p, node=a) if p.node == d else p for p in carts(*names))
     cluster.down, cluster.fields["named_processes"] = {d}, (*moved, replace(moved[0], node=b))

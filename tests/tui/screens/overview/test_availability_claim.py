@@ -1,4 +1,4 @@
-"""Tests of the availability figure in the home screen's panel of checks."""
+"""Tests of how the Overview tab reports the share of client requests that succeeded."""
 
 from __future__ import annotations
 

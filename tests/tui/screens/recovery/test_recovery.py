@@ -1,4 +1,6 @@
-"""Tests of the recovery screen: stage durations, bounds, pending conditions and costs."""
+"""Tests of the Recovery tab: each stage's duration and time limit, what it waits for, and the
+failure's impact.
+"""
 
 from __future__ import annotations
 
@@ -70,8 +72,8 @@ def test_recovery_screen_matches_golden_file(moment: str, width: int, height: in
 @pytest.mark.parametrize("width", [40, 60, 80, 100, 120, 200])
 @pytest.mark.parametrize("height", [8, 12, 24, 36, 60])
 def test_recovery_screen_paints_at_any_size(width: int, height: int) -> None:
-    for at, tell in ((DEAD, removed_story), (BACK, paused_story), (BACK, split_story)):
-        assert_known_roles(paint(scene_at(min(at, tell()[-1].at), tell), width, height))
+    for at, scenario in ((DEAD, removed_story), (BACK, paused_story), (BACK, split_story)):
+        assert_known_roles(paint(scene_at(min(at, scenario()[-1].at), scenario), width, height))
 
 
 @pytest.mark.parametrize("at", [QUIET, KILLED + 10 * MS, DEAD, BACK])

@@ -1,4 +1,6 @@
-"""Tests for what the screens show of a split's sides, of their merge, and of a one-way cut."""
+"""Tests how the screens show the sides of a network partition, their merge after it heals, and
+a link that fails in one direction.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,9 @@ from tui.status.state.sides import network_sides, one_way_cuts
 
 
 def assert_screens_use_the_ring_of_each_side(scene: Scene) -> None:
-    """Check the frames of a split in which n3, n4 and n5 have removed n1 and n2."""
+    """Check the screens during a network partition in which n3, n4 and n5 have removed n1 and
+    n2 from their ring.
+    """
     minority, majority = sides_with_rings(scene)
     healths = [side_health(scene.view, ring, side.nodes) for side, ring in (minority, majority)]
     assert [{*health.partitions} for health in healths] == [

@@ -1,4 +1,6 @@
-"""Tests that the ring shows who owns each partition, and what a ring change moves."""
+"""Tests that the ring diagram shows each partition's owner, and which partitions move when the
+membership changes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of the rooms screen: lanes for small and large numbers of rooms, and selection."""
+"""Tests of the Rooms tab: how it lists each node's rooms (actor processes), whether few or
+many, and how the user selects one.
+"""
 
 from __future__ import annotations
 
@@ -57,12 +59,12 @@ def text(frame: Frame) -> str:
 
 
 def scene(moment: str, **changes: object) -> Scene:
-    at, tell, room = MOMENTS[moment]
-    return replace(scene_at(at, tell, room=room, selected=None), **changes)
+    at, scenario, room = MOMENTS[moment]
+    return replace(scene_at(at, scenario, room=room, selected=None), **changes)
 
 
 def lane(frame: Frame, name: str) -> str:
-    """Return the rows of a node's lane, joined into one line."""
+    """Return the screen rows that list a node's rooms, joined into one string."""
     lines = frame.lines()
     start = next(y for y, line in enumerate(lines) if line[2:].startswith(f"{name} "))
     rows = [lines[start]]
@@ -125,7 +127,7 @@ def test_every_room_has_one_mark_in_its_nodes_lane_and_names_where_they_fit() ->
     small = paint(scene("calm"), 80, 24)
     held = view.rooms.instance_counts
     for name in view.nodes:
-        # The additional symbol shows the state of the node.
+        # There is one dot for each room, plus one dot that shows that the node is alive.
         assert lane(small, name).count("●") == held[name] + 1
         assert lane(small, name).split()[-1] == str(held[name])
 
