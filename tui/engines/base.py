@@ -17,13 +17,19 @@ from cluster.values.evidence import Evidence
 from cluster.values.members import Address, NodeId
 from cluster.values.snapshot import EngineInfo
 from tui.engines.checks import (
+    SETTLE_US,
     check_missing_members,
-    check_unknown_addresses,
     check_versions,
     partial_view_finding,
+    unknown_addresses,
 )
 from tui.engines.errors import PollError, SystemWording, classify_connection_error
-from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
+from tui.engines.findings import (
+    CandidateFinding,
+    FindingTracker,
+    mark_clients_served,
+    unknown_address_finding,
+)
 from tui.engines.poll import Poll, PolledNode
 from tui.engines.poller import Endpoint, NodeClient, Peer, Poller, Reply, Schedule
 
@@ -82,7 +88,8 @@ class PollingAdapter(ABC, Generic[Reply]):
         """
         rows = {name: self.describe(reply) for name, reply in replies.items()}
         yield from check_missing_members(rows, errors)
-        yield from check_unknown_addresses(self.terms.server, self.poller.endpoints)
+        if addresses := unknown_addresses(self.poller.endpoints):
+            yield CandidateFinding(unknown_address_finding(self.terms.server, addresses), SETTLE_US)
         yield from check_versions({name: row.engine for name, row in rows.items()})
 
     def evidence(

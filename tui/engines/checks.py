@@ -8,10 +8,11 @@ from typing import Final
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
 from tui.engines.errors import NO_SERVER_KINDS, UNRESPONSIVE, PollError
-from tui.engines.findings import CandidateFinding, unknown_address_finding
-from tui.engines.poll import PolledNode
+from tui.engines.findings import CandidateFinding
+from tui.engines.grouping import group_pairs
+from tui.engines.poll import PolledNode, reported_states
 from tui.engines.poller import Endpoint, Reply
-from tui.view.format import joined, with_verb
+from tui.view.format import with_verb
 
 SETTLE_US: Final = 1_000_000
 """Microseconds that a node must fail before it is reported, so that its peers can notice first."""
@@ -25,8 +26,7 @@ def check_missing_members(
     `tui.status` reports the members that peers suspect or that refuse connections.
     """
     for name, error in sorted(errors.items()):
-        states = {row.opinions[name].state for row in rows.values() if name in row.opinions}
-        if states != {MemberState.ALIVE} or error.kind == "refused":
+        if reported_states(rows, name) != {MemberState.ALIVE} or error.kind == "refused":
             continue
         cause = "peers report it as alive"
         if error.kind == "timeout":
@@ -59,17 +59,6 @@ def unknown_addresses(endpoints: Sequence[Endpoint[Reply]]) -> list[Address]:
     return unknown if len(unknown) > failed_members else []
 
 
-def check_unknown_addresses(
-    server: str, endpoints: Sequence[Endpoint[Reply]]
-) -> Iterator[CandidateFinding]:
-    """Yield a finding if the user listed addresses that don't respond and don't match any member.
-
-    The addresses come from `unknown_addresses`. `server` is the name of the kind of server.
-    """
-    if addresses := unknown_addresses(endpoints):
-        yield CandidateFinding(unknown_address_finding(server, addresses), SETTLE_US)
-
-
 def quorum_size(voter_count: int) -> int:
     """Return the smallest majority of a number of voters or replicas."""
     return voter_count // 2 + 1
@@ -89,9 +78,7 @@ def lost_quorum_finding(impact: str, voter_count: int, down: Sequence[NodeId]) -
 
 def check_versions(versions: Mapping[NodeId, str]) -> Iterator[CandidateFinding]:
     """Report members that run different versions. This is normal during an upgrade."""
-    by_version: dict[str, list[NodeId]] = {}
-    for name, version in sorted(versions.items()):
-        by_version.setdefault(version, []).append(name)
+    by_version = group_pairs((version, name) for name, version in sorted(versions.items()))
     if len(by_version) > 1:
         impact = ", ".join(
             f"{with_verb(names, 'runs', 'run')} {version}"
@@ -107,7 +94,7 @@ def unreachable_members_finding(names: Sequence[NodeId]) -> Finding:
     """Build a notice about members that their peers can reach but this machine cannot."""
     one = len(names) == 1
     address = "its announced address" if one else "their announced addresses"
-    impact = f"{joined(list(names))} {'is' if one else 'are'} unreachable from here at {address}"
+    impact = f"{with_verb(names, 'is', 'are')} unreachable from here at {address}"
     cause = f"peers report {'it' if one else 'them'} as alive"
     return Finding(
         OUT_OF_REACH, impact, cause, tuple(names), alarm=False, subcode="announced-address"

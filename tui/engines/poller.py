@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
 from math import inf
-from typing import Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
@@ -40,6 +40,7 @@ LATE_MEMORY_S: Final = 15.0
 """Seconds for which a node gets `Schedule.late_timeout_s` after it responded late."""
 LOOPBACK: Final = ("127.", "localhost:", "[::1]:")
 """Prefixes of loopback addresses, which refer to a different host on each machine."""
+HasChanged = bool
 
 
 class Schedule(Struct, frozen=True, kw_only=True):
@@ -358,11 +359,7 @@ class Poller(Generic[Reply]):
         async with self._slots:
             client = endpoint._client = endpoint._client or self._plugin.connect(endpoint)
             started_at = endpoint._started_at = _now()
-            timeout_s = (
-                schedule.late_timeout_s
-                if _recently_missed_poll_deadline(endpoint)
-                else schedule.timeout_s
-            )
+            timeout_s = self._time_limit_s(endpoint, schedule.timeout_s)
             try:
                 async with asyncio.timeout(
                     schedule.first_timeout_s if endpoint.reply is None else timeout_s
@@ -372,11 +369,9 @@ class Poller(Generic[Reply]):
                 endpoint._timeout = None
                 if not isinstance(error, SlowQueryError):
                     await client.close()
-                return (
-                    error
-                    if isinstance(error, PollError)
-                    else self._plugin.classify(endpoint, error)
-                )
+                if isinstance(error, PollError):
+                    return error
+                return self._plugin.classify(endpoint, error)
             endpoint._timeout = None
             was_overdue = endpoint.error is not None and endpoint.error.kind == "timeout"
             if was_overdue or _now() - max(started_at, endpoint._started_at) > schedule.overdue_s:
@@ -385,17 +380,17 @@ class Poller(Generic[Reply]):
                 await client.close()
             return reply
 
-    def _mark_if_overdue(self, endpoint: Endpoint[Reply]) -> bool:
+    def _time_limit_s(self, endpoint: Endpoint[Reply], default_s: float) -> float:
+        was_late = _now() - endpoint._late_at < LATE_MEMORY_S
+        return self.schedule.late_timeout_s if was_late else default_s
+
+    def _mark_if_overdue(self, endpoint: Endpoint[Reply]) -> HasChanged:
         """Set a timeout error on an endpoint if its request is overdue.
 
         Return True if this call set the error, and False if the request isn't overdue or the
         endpoint already had an error.
         """
-        limit_s = (
-            self.schedule.late_timeout_s
-            if _recently_missed_poll_deadline(endpoint)
-            else self.schedule.overdue_s
-        )
+        limit_s = self._time_limit_s(endpoint, self.schedule.overdue_s)
         waited_s = _now() - endpoint._started_at
         if endpoint.error is not None:
             return False
@@ -406,7 +401,7 @@ class Poller(Generic[Reply]):
         endpoint.error = self._plugin.classify(endpoint, TimeoutError())
         return True
 
-    def _record_reply(self, endpoint: Endpoint[Reply], reply: Reply) -> bool:
+    def _record_reply(self, endpoint: Endpoint[Reply], reply: Reply) -> HasChanged:
         """Store a node's reply, and return whether the node's state has changed since the previous
         poll.
         """
@@ -418,7 +413,7 @@ class Poller(Generic[Reply]):
         endpoint.error, endpoint.failures, endpoint._backoff = None, 0, 1.0
         return changed
 
-    def _record_failure(self, endpoint: Endpoint[Reply], error: PollError) -> bool:
+    def _record_failure(self, endpoint: Endpoint[Reply], error: PollError) -> HasChanged:
         """Store a node's error and schedule a retry. Return whether the node's error state has
         changed.
         """
@@ -516,18 +511,19 @@ class Poller(Generic[Reply]):
         tasks = [e._task for e in endpoints if e._task is not None]
         for endpoint in endpoints:
             endpoint._task = None
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
+        await cancel_and_wait(*tasks)
         await asyncio.gather(*(e._client.close() for e in endpoints if e._client is not None))
+
+
+async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
+    """Cancel the tasks that exist, wait until they have ended, and discard their exceptions."""
+    for task in filter(None, tasks):
+        task.cancel()
+    await asyncio.gather(*filter(None, tasks), return_exceptions=True)
 
 
 def _now() -> float:
     return asyncio.get_running_loop().time()
-
-
-def _recently_missed_poll_deadline(endpoint: Endpoint[Reply]) -> bool:
-    return _now() - endpoint._late_at < LATE_MEMORY_S
 
 
 def _is_obsolete(endpoint: Endpoint[Reply], listed: Mapping[str, set[Address]]) -> bool:

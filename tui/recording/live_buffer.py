@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from bisect import insort
+from bisect import bisect_left, insort
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -101,11 +101,10 @@ class LiveBuffer(FactTimeline):
         self._unindex_open_chunk()
         self._chunker.flush_chunk()
         self._finish_compression()
-        chunks, views, marks = self._chunks.copy(), self._views.copy(), self.marks.copy()
         pieces: list[tuple[int, int, FactChunk | PackedView | RecordedMark]] = []
-        pieces += [(view.seq, 0, view) for view in views]
-        pieces += [(chunk.seq0, 1, chunk) for chunk in chunks]
-        pieces += [(max(mark.seq, self.first), 2, mark) for mark in marks]
+        pieces += [(view.seq, 0, view) for view in self._views]
+        pieces += [(chunk.seq0, 1, chunk) for chunk in self._chunks]
+        pieces += [(max(mark.seq, self.first), 2, mark) for mark in self.marks]
         pieces.sort(key=lambda piece: piece[:2])
         return (piece for _, _, piece in pieces)
 
@@ -198,10 +197,8 @@ class LiveBuffer(FactTimeline):
             self._bytes -= len(views.pop(0).blob)
             del self.kept[0]
             self.first, self.begin_us = views[0].seq, views[0].t
-            dropped = 0
-            while dropped < len(self._chunks) and self._chunks[dropped].seq0 < self.first:
-                self._bytes -= len(self._chunks[dropped].blob)
-                dropped += 1
+            dropped = bisect_left(self._chunks, self.first, key=lambda chunk: chunk.seq0)
+            self._bytes -= sum(len(chunk.blob) for chunk in self._chunks[:dropped])
             del self._chunks[:dropped], self.starts[:dropped], self.times[:dropped]
             for position in [position for position in self._view_cache if position < self.first]:
                 del self._view_cache[position]

@@ -24,6 +24,8 @@ from tui.recording.rec_format import (
 from tui.recording.timeline import FactTimeline
 from tui.view.model import ClusterView
 
+Notice = str
+"""A message for the user, which can be empty."""
 Move = Literal[
     "freeze", "live", "step_on", "step_back", "next_mark", "previous_mark", "faster", "slower"
 ]
@@ -74,7 +76,7 @@ class Player(Struct, frozen=True):
 
 def apply_playback_command(
     player: Player, move: Move, timeline: FactTimeline, now: int
-) -> tuple[Player, str]:
+) -> tuple[Player, Notice]:
     """Apply a playback command. Return the new player and a notice for the user, which may be
     empty.
     """
@@ -111,12 +113,10 @@ def advance(player: Player, timeline: FactTimeline, us: int, now: int) -> Player
     )
 
 
-def seek(player: Player, time_us: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+def seek(player: Player, time_us: int, timeline: FactTimeline, now: int) -> tuple[Player, Notice]:
     """Pause at time `time_us`, or at the nearest available time. Return the new player and a notice."""
     end = now if timeline.growing else timeline.end_us
-    notice = ""
-    if time_us > end:
-        notice = "This is the end of the history."
+    notice = "This is the end of the history." if time_us > end else ""
     time_us = min(time_us, end)
     position = TimelinePosition(timeline.position_at(time_us), time_us)
     first = first_drawable_position(timeline)
@@ -127,62 +127,55 @@ def seek(player: Player, time_us: int, timeline: FactTimeline, now: int) -> tupl
 
 def play_at_speed(
     player: Player, speed: float, timeline: FactTimeline, now: int
-) -> tuple[Player, str]:
+) -> tuple[Player, Notice]:
     """Play at the supported speed that is closest to `speed`. Return the new player and a notice."""
-    pace = min(
-        range(len(PLAYBACK_SPEEDS)),
-        key=lambda i: abs(PLAYBACK_SPEEDS[i][0] / PLAYBACK_SPEEDS[i][1] - speed),
-    )
-    if player.position is None and pace >= NORMAL_SPEED_INDEX:
+    distances = [abs(numerator / denominator - speed) for numerator, denominator in PLAYBACK_SPEEDS]
+    index = distances.index(min(distances))
+    if player.position is None and index >= NORMAL_SPEED_INDEX:
         return player, "The live view cannot play faster than real time."
     position = _current_position(player, timeline, now)
-    return replace(
-        player, position=position, speed_index=pace, playing=True, carry=0
-    ), f"Playing at {_SPEED_LABELS[pace]}."
+    player = replace(player, position=position, speed_index=index, playing=True, carry=0)
+    return player, f"Playing at {player.speed_label}."
 
 
 def _current_position(player: Player, timeline: FactTimeline, now: int) -> TimelinePosition:
     """Return the current playback position. A player that follows live events is at the end of the
     timeline. A position that the buffer has already discarded becomes the start of the buffer.
     """
-    position = player.position or TimelinePosition(
-        timeline.count, now if timeline.growing else timeline.end_us
-    )
-    return (
-        position
-        if position.seq >= timeline.first
-        else TimelinePosition(timeline.first, timeline.begin_us)
-    )
+    end = now if timeline.growing else timeline.end_us
+    position = player.position or TimelinePosition(timeline.count, end)
+    return position if position.seq >= timeline.first else _position_of(timeline, timeline.first)
 
 
 def first_drawable_position(timeline: FactTimeline) -> TimelinePosition:
     """Return the first position at which a node has reported enough state to draw a screen."""
-    seq = timeline.first_drawable_seq()
-    return TimelinePosition(
-        seq, timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
-    )
+    return _position_of(timeline, timeline.first_drawable_seq())
+
+
+def _position_of(timeline: FactTimeline, seq: int) -> TimelinePosition:
+    time_us = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
+    return TimelinePosition(seq, time_us)
 
 
 def _player_at_end(timeline: FactTimeline) -> Player:
     """Return a playback state that is at the end of the timeline. For a live cluster, playback
     keeps following new events. For a recording, playback is paused.
     """
-    return (
-        Player() if timeline.growing else Player(TimelinePosition(timeline.count, timeline.end_us))
-    )
+    return Player(None if timeline.growing else TimelinePosition(timeline.count, timeline.end_us))
 
 
 def _toggle_pause(player: Player, timeline: FactTimeline, now: int) -> Player:
     position = _current_position(player, timeline, now)
     playing = player.position is not None and not player.playing
     if playing and not timeline.growing and position.seq >= timeline.count:
-        position = first_drawable_position(
-            timeline
-        )  # A recording that has ended restarts from the beginning.
+        # A recording that has ended restarts from the beginning.
+        position = first_drawable_position(timeline)
     return replace(player, position=position, playing=playing, stepped=False)
 
 
-def _step(player: Player, direction: int, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+def _step(
+    player: Player, direction: int, timeline: FactTimeline, now: int
+) -> tuple[Player, Notice]:
     position = _current_position(player, timeline, now)
     seq = position.seq + direction
     paused = replace(player, position=position, playing=False)
@@ -190,27 +183,26 @@ def _step(player: Player, direction: int, timeline: FactTimeline, now: int) -> t
         return paused, LATEST_FACT if timeline.growing else LAST
     if seq < timeline.first or (direction < 0 and seq < timeline.first_drawable_seq()):
         return paused, EARLIEST_FACT
-    t = timeline.fact(seq)[1] if seq > timeline.first else timeline.begin_us
-    return replace(paused, position=TimelinePosition(seq, t), stepped=seq > timeline.first), ""
+    return replace(paused, position=_position_of(timeline, seq), stepped=seq > timeline.first), ""
 
 
-def _jump_to_mark(player: Player, mark: RecordedMark, timeline: FactTimeline) -> tuple[Player, str]:
+def _jump_to_mark(
+    player: Player, mark: RecordedMark, timeline: FactTimeline
+) -> tuple[Player, Notice]:
     position = TimelinePosition(timeline.position_at(mark.t), mark.t)
     return replace(player, position=position, stepped=False, carry=0), mark.label
 
 
-def _jump_to_next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, str]:
+def _jump_to_next_mark(player: Player, timeline: FactTimeline) -> tuple[Player, Notice]:
     if player.position is None:
         return player, "No later mark. Press [ for the latest mark."
     index = bisect_right(timeline.marks, player.position.t, key=lambda mark: mark.t)
     if index < len(timeline.marks):
         return _jump_to_mark(player, timeline.marks[index], timeline)
-    if timeline.growing:
-        return player, NO_LATER_MARK_LIVE
-    return player, "No later mark."
+    return player, NO_LATER_MARK_LIVE if timeline.growing else "No later mark."
 
 
-def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Player, str]:
+def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Player, Notice]:
     position = _current_position(player, timeline, now)
     before = position.t - (BEFORE_US if player.playing else 0)
     index = bisect_left(timeline.marks, before, key=lambda mark: mark.t) - 1
@@ -221,15 +213,15 @@ def _previous_mark(player: Player, timeline: FactTimeline, now: int) -> tuple[Pl
 
 def _change_speed(
     player: Player, direction: int, timeline: FactTimeline, now: int
-) -> tuple[Player, str]:
+) -> tuple[Player, Notice]:
     if player.position is None and direction > 0:
         return player, "The live view cannot play faster than real time."
-    pace = min(max(player.speed_index + direction, 0), len(PLAYBACK_SPEEDS) - 1)
+    index = min(max(player.speed_index + direction, 0), len(PLAYBACK_SPEEDS) - 1)
     position = _current_position(player, timeline, now)
     # Slowing down the live view starts slow-motion playback from the current position.
     playing = player.playing or player.position is None
-    notice = "" if playing else f"Speed set to {_SPEED_LABELS[pace]}. Press space to play."
-    return replace(player, position=position, speed_index=pace, playing=playing, carry=0), notice
+    notice = "" if playing else f"Speed set to {_SPEED_LABELS[index]}. Press space to play."
+    return replace(player, position=position, speed_index=index, playing=playing, carry=0), notice
 
 
 class TimelineView:
@@ -302,11 +294,8 @@ class TimelineView:
             return "There is nothing to mark yet."
         if len(marks) >= MARKS_KEPT:
             return f"The limit of {MARKS_KEPT:,} marks has been reached."
-        insort(
-            marks,
-            RecordedMark(time_us, label or "marked by hand", "user", self.timeline.count),
-            key=_mark_time_us,
-        )
+        mark = RecordedMark(time_us, label or "marked by hand", "user", self.timeline.count)
+        insort(marks, mark, key=lambda each: each.t)
         if self.buffer is None:
             return "Mark added. Press [ to return to it. The file is unchanged."
         return MARKED_LIVE
@@ -341,9 +330,7 @@ class TimelineView:
         position = self.player.position
         if position is None:
             return view, now
-        if (
-            position.seq < self.timeline.first
-        ):  # The buffer has dropped this position in the meantime.
+        if position.seq < self.timeline.first:  # The buffer has since dropped this position.
             position = TimelinePosition(self.timeline.first, self.timeline.begin_us)
             self.player = replace(self.player, position=position, stepped=False)
         if position.seq != self._view_position:
@@ -366,7 +353,3 @@ class TimelineView:
             fact=timeline.fact(position.seq)[0] if position is not None and stepped else None,
             label=self._label,
         )
-
-
-def _mark_time_us(mark: RecordedMark) -> int:
-    return mark.t

@@ -46,8 +46,7 @@ def write_repaired(
     except BaseException:
         temporary.unlink(missing_ok=True)
         raise
-    verb = "is" if scan.facts == 1 else "are"
-    message = f"repaired {path}: {counted(scan.facts, 'fact')} {verb} intact"
+    message = f"repaired {path}: {counted(scan.facts, 'fact is', 'facts are')} intact"
     if scan.damage_summary:
         message += f"; {scan.damage_summary}"
     return f"{message}; the original file was saved as {backup}" if backup else message

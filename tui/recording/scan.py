@@ -58,6 +58,8 @@ Entry = tuple[int, int, int, str]
 The sequence number doesn't count lost facts. For a gap, the type is "lost" and the offset is the
 number of missing facts.
 """
+KindBodyAndNextOffset = tuple[str, Body | None, int]
+OffsetKindAndBody = tuple[int, str, Body | None]
 
 
 class ScanResult(Struct):
@@ -95,11 +97,9 @@ class ScanResult(Struct):
             verb = "is" if self.lost_bytes == 1 else "are"
             parts.append(f"{counted(self.lost_bytes, 'byte')} in {where} {verb} unreadable")
         if self.missing:
-            verb = "is" if self.missing == 1 else "are"
-            parts.append(f"{counted(self.missing, 'fact')} {verb} missing")
+            parts.append(f"{counted(self.missing, 'fact is', 'facts are')} missing")
         if self.duplicates:
-            verb = "was" if self.duplicates == 1 else "were"
-            parts.append(f"{counted(self.duplicates, 'fact')} {verb} duplicated")
+            parts.append(f"{counted(self.duplicates, 'fact was', 'facts were')} duplicated")
         return ", ".join(parts)
 
 
@@ -119,7 +119,7 @@ class RecordReader:
         except OSError as error:
             raise DamagedError(f"reading from disk failed ({error.strerror})") from None
 
-    def read_record(self, offset: int) -> tuple[str, Body | None, int]:
+    def read_record(self, offset: int) -> KindBodyAndNextOffset:
         """Read the record at `offset`, and return its type, its body and the offset of the next
         record.
 
@@ -148,9 +148,8 @@ class RecordReader:
                 return self.size
             for candidate in _RECORD_START.finditer(block):
                 position = candidate.start() - 4  # The 4-byte length precedes the type letter.
-                if position >= 0 and self._is_valid_record(
-                    offset + position, block[position : position + 4]
-                ):
+                length_field = block[position : position + 4]
+                if position >= 0 and self._is_valid_record(offset + position, length_field):
                     return offset + position
             offset += WINDOW_BYTES
         return self.size
@@ -177,9 +176,7 @@ def scan_records(records: RecordReader) -> ScanResult:
     return scan
 
 
-def _iter_valid_records(
-    records: RecordReader, scan: ScanResult
-) -> Iterator[tuple[int, str, Body | None]]:
+def _iter_valid_records(records: RecordReader, scan: ScanResult) -> Iterator[OffsetKindAndBody]:
     """Yield every valid record except footers, and count the damaged ranges in `scan`."""
     offset = len(MAGIC)
     while offset < records.size:

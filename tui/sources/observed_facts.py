@@ -36,6 +36,7 @@ from cluster.values.observed import (
     RingOpinion,
     SystemTraits,
 )
+from tui.engines.grouping import group_pairs
 from tui.engines.poll import Poll, PolledNode
 from tui.sources.recovery_tracker import RecoveryTracker, down_nodes
 from tui.sources.sanitize import (
@@ -159,9 +160,7 @@ def _by_popularity(
     opinions: Iterable[tuple[NodeId, Opinion]],
 ) -> list[tuple[tuple[NodeId, ...], Opinion]]:
     """Return each distinct opinion with the nodes that hold it, most common first."""
-    holders: dict[Opinion, list[NodeId]] = {}
-    for name, opinion in opinions:
-        holders.setdefault(opinion, []).append(name)
+    holders = group_pairs((opinion, name) for name, opinion in opinions)
     ranked = sorted(holders.items(), key=lambda item: -len(item[1]))
     return [(tuple(names), opinion) for opinion, names in ranked]
 
@@ -171,14 +170,10 @@ def _merge_group_reports(reports: list[PolledNode]) -> tuple[ObservedGroup, ...]
     for row in reports:
         for view in map(sanitize_group_view, row.groups):
             views.setdefault((view.kind, view.name), []).append((row.name, view))
-    groups = [
-        ObservedGroup(
-            kind,
-            name,
-            tuple(GroupOpinion(names, v.members, v.down) for names, v in _by_popularity(held)),
-        )
-        for (kind, name), held in sorted(views.items())
-    ]
+    groups: list[ObservedGroup] = []
+    for (kind, name), held in sorted(views.items()):
+        opinions = (GroupOpinion(nodes, v.members, v.down) for nodes, v in _by_popularity(held))
+        groups.append(ObservedGroup(kind, name, tuple(opinions)))
     return tuple(sorted(groups, key=lambda group: len(group.opinions) == 1)[:GROUPS_MAX])
 
 
@@ -203,15 +198,11 @@ def _merge_ring_reports(
     rings: list[ObservedRing] = []
     for layouts, shared in names_by_layouts.items():
         held = list(zip((row.name for row in reports), layouts, strict=True))
-        opinions = _by_popularity((node, each) for node, each in held if each is not None)
-        rings.append(
-            ObservedRing(
-                tuple(safe_text(name, FUNCTION_MAX) for name in shared[:RING_NAMES_MAX]),
-                len(shared),
-                tuple(RingOpinion(*opinion) for opinion in opinions),
-                tuple(node for node, each in held if each is None),
-            )
-        )
+        ranked = _by_popularity((node, each) for node, each in held if each is not None)
+        opinions = tuple(RingOpinion(*opinion) for opinion in ranked)
+        listed = tuple(safe_text(name, FUNCTION_MAX) for name in shared[:RING_NAMES_MAX])
+        lacking = tuple(node for node, each in held if each is None)
+        rings.append(ObservedRing(listed, len(shared), opinions, lacking))
     if len(rings) > RINGS_MAX:
         kept = sorted(rings, key=lambda ring: _severity(ring, down), reverse=True)[:RINGS_MAX]
         rings = sorted(kept, key=lambda ring: ring.names)
@@ -251,14 +242,10 @@ class _TrafficMeter:
             rates = self._readings[row.name].rates
             for peer in sorted({*row.traffic, *hints}, key=natural_order):
                 queued = row.traffic.get(peer, PeerTraffic()).queued_bytes
+                queued = NOT_REPORTED if queued < 0 else safe_count(queued)
+                rate = rates.get(peer, (NOT_REPORTED, NOT_REPORTED))
                 links.append(
-                    LinkTraffic(
-                        row.name,
-                        safe_name(peer),
-                        *rates.get(peer, (NOT_REPORTED, NOT_REPORTED)),
-                        NOT_REPORTED if queued < 0 else safe_count(queued),
-                        hints.get(peer, 0),
-                    )
+                    LinkTraffic(row.name, safe_name(peer), *rate, queued, hints.get(peer, 0))
                 )
         if len(links) > LINKS_MAX:
             links.sort(key=lambda k: (k.hints, k.queued_bytes, k.bytes_per_s), reverse=True)

@@ -15,7 +15,8 @@ from msgspec.structs import replace
 
 from cluster.values.members import NOBODY, MemberState, NodeId, natural_order
 from cluster.values.observed import NamedProcess, NodeRecovery, ProcessMove, RecoveryStage
-from tui.engines.poll import Poll
+from tui.engines.grouping import group_pairs
+from tui.engines.poll import Poll, reported_states
 from tui.sources.sanitize import sanitize_recovery_stage
 from tui.view.format import joined
 from tui.view.rooms import RECOVERIES_MAX
@@ -42,11 +43,6 @@ def down_nodes(poll: Poll) -> frozenset[NodeId]:
 def _is_alive_for_any_peer(poll: Poll, name: NodeId) -> bool:
     opinions = (row.opinions.get(name) for row in poll.rows.values() if row.name != name)
     return any(opinion is not None and opinion.state is MemberState.ALIVE for opinion in opinions)
-
-
-def _has_left(poll: Poll, name: NodeId) -> bool:
-    states = {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
-    return MemberState.LEFT in states and MemberState.ALIVE not in states
 
 
 @dataclass
@@ -102,7 +98,8 @@ class RecoveryTracker:
             _update_process_stages(failure, poll.at)
             unit = poll.engine_info.hint_unit if poll.engine_info is not None else "hints"
             is_away = name in down or (bool(hints[name]) and not _is_alive_for_any_peer(poll, name))
-            if _has_left(poll, name):
+            states = reported_states(poll.rows, name)
+            if MemberState.LEFT in states and MemberState.ALIVE not in states:
                 _drop_unfinished_hint_stages(failure)
             else:
                 _update_hint_stages(failure, hints[name], unit, poll.at, is_down=is_away)
@@ -127,11 +124,8 @@ class RecoveryTracker:
         if processes is self._processes and self._hosted.keys() >= poll.rows.keys():
             return
         self._processes = processes
-        hosted: dict[NodeId, list[NamedProcess]] = {name: [] for name in poll.rows}
-        for process in processes:
-            if process.node in hosted:
-                hosted[process.node].append(process)
-        self._hosted |= hosted
+        hosted = group_pairs((process.node, process) for process in processes)
+        self._hosted |= {name: hosted.get(name, []) for name in poll.rows}
 
 
 def _record_process_restarts(
@@ -158,23 +152,15 @@ def _update_process_stages(failure: _NodeFailure, time_us: int) -> None:
     stages.pop(NOT_RESTARTED, None)
     if tracked:
         done = sum(1 for move in tracked if move.at)
-        finished = done == len(tracked)
         supervisors = sorted({NodeId(move.restarted_by) for move in tracked if move.restarted_by})
         actor = joined(supervisors) if 0 < len(supervisors) <= 2 else "Their supervisors"
         verb = "restarts" if len(supervisors) == 1 else "restart"
-        stages[RESTART] = RecoveryStage(
-            subject,
-            RESTART,
-            "done" if finished else "running",
-            f"These processes of {subject} are running again."
-            if finished
-            else f"{actor} {verb} the processes of {subject} on other nodes.",
-            done,
-            len(tracked),
-            "processes",
-            failure.began,
-            max(move.at for move in tracked) if finished else 0,
-        )
+        detail = f"{actor} {verb} the processes of {subject} on other nodes."
+        stage = RecoveryStage(subject, RESTART, "running", detail, done, len(tracked), "processes")
+        if done == len(tracked):
+            detail = f"These processes of {subject} are running again."
+            stage = replace(stage, state="done", detail=detail, ended_at=max(m.at for m in tracked))
+        stages[RESTART] = replace(stage, started_at=failure.began)
     if missing := len(failure.moves) - len(tracked):
         detail = (
             f"These processes have not restarted within {RESTART_WAIT_US // 1_000_000} s."
@@ -217,19 +203,14 @@ def _update_hint_stages(
         if store is not None and store.state == "running":
             store = replace(store, state="done", ended_at=time_us)
         total = max(deliver.total, hint_count)
+        started_at = deliver.started_at or time_us
+        detail = f"{subject} receives the writes that it missed."
         deliver = RecoveryStage(
-            subject,
-            DELIVER_HINTS,
-            "running" if hint_count else "done",
-            f"{subject} receives the writes that it missed."
-            if hint_count
-            else f"No hints for {subject} remain.",
-            total - hint_count,
-            total,
-            unit,
-            deliver.started_at or time_us,
-            0 if hint_count else time_us,
+            subject, DELIVER_HINTS, "running", detail, total - hint_count, total, unit, started_at
         )
+        if not hint_count:
+            detail = f"No hints for {subject} remain."
+            deliver = replace(deliver, state="done", detail=detail, ended_at=time_us)
     stages.pop(DELIVER_HINTS, None)
     stages |= {stage.label: stage for stage in (store, deliver) if stage is not None}
 

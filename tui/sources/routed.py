@@ -22,7 +22,7 @@ from cluster.values.members import Claim, MemberState, NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.base import PollingAdapter
 from tui.engines.errors import PollError
-from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState
+from tui.engines.poll import EVERY_S, Poll, PolledNode, PolledState, reported_states
 from tui.engines.registry import ENGINES
 from tui.routes.findings import (
     doubt_findings,
@@ -110,7 +110,7 @@ class RoutedAdapter:
         notices = [
             wrong_mapping_finding(name, member.address, adapter.name_of(other))
             for member, other in adapter.poller.misdirected_members()
-            if _opinions_of(poll, name := adapter.name_of(member)) == {MemberState.ALIVE}
+            if reported_states(poll.rows, name := adapter.name_of(member)) == {MemberState.ALIVE}
         ]
         checks = (SkippedCheck("health", notice.detail, notice.nodes) for notice in notices)
         return replace(
@@ -165,13 +165,9 @@ class RoutedAdapter:
             await self._adapter.close()
 
 
-def _opinions_of(poll: Poll, name: NodeId) -> set[MemberState]:
-    return {row.opinions[name].state for row in poll.rows.values() if name in row.opinions}
-
-
 def _has_unconfirmed_failure(poll: Poll) -> bool:
     """Return whether a node can't be read although its peers don't agree that it is down."""
-    states = (_opinions_of(poll, name) for name in poll.silent)
+    states = (reported_states(poll.rows, name) for name in poll.silent)
     return any(not each or MemberState.ALIVE in each for each in states)
 
 
@@ -192,7 +188,7 @@ def suggest_route(poll: Poll, adapter: object) -> Poll:
         names += [
             name
             for name, kind in poll.failures.items()
-            if kind == "unreachable" and _opinions_of(poll, name) == {MemberState.ALIVE}
+            if kind == "unreachable" and reported_states(poll.rows, name) == {MemberState.ALIVE}
         ]
     if not names:
         return poll

@@ -19,16 +19,8 @@ from tui.view.key_operation import KeyOperation, KeyOutcome, format_stored_value
 def to_request(number: int, operation: KeyOperation) -> ManualRequest:
     """Return the request that performs a key operation in a simulation."""
     key, value = operation.key.encode(), operation.value.encode()
-    return ManualRequest(
-        number,
-        operation.kind,
-        operation.node,
-        key,
-        value,
-        operation.r,
-        operation.w,
-        operation.increments,
-    )
+    request = ManualRequest(number, operation.kind, operation.node, key, value)
+    return replace(request, r=operation.r, w=operation.w, increments=operation.increments)
 
 
 def finished_operation(result: RequestResult) -> KeyOperation:

@@ -24,6 +24,7 @@ from typing import Final
 
 import msgspec
 from aiohttp import WSMsgType, web
+from msgspec.structs import replace
 from textual_serve.app_service import AppService
 from textual_serve.download_manager import DownloadManager
 
@@ -105,12 +106,11 @@ class ViewerProcess(AppService):
 
     async def end(self) -> None:
         """Ask the viewer process to exit, and terminate it if it doesn't."""
-        with suppress(TimeoutError, Exception):
+        with suppress(Exception):
             async with asyncio.timeout(ENDS_WITHIN_S):
                 await self.stop()
-        process = self._process
-        if process is not None:
-            await kill_child(process)
+        if self._process is not None:
+            await kill_child(self._process)
 
 
 class DashboardSite(Site):
@@ -155,15 +155,15 @@ class DashboardSite(Site):
         return len(self.pages) < VIEWERS_MAX + (CONTROL_VIEWERS_MAX if can_inject_faults else 0)
 
     async def page(self, request: web.Request) -> web.Response:
-        acts = self.admit(request)
-        path = f"/ws/{self.token}" if acts else "/ws"
+        has_token = self.admit(request)
+        path = f"/ws/{self.token}" if has_token else "/ws"
         size = request.query.get("fontsize", "")
         text = self._files["page.html"].format(
             title=escape(self._options.title),
             socket=escape(f"ws://{request.host}{path}"),
             size=size if size.isascii() and size.isdigit() and 4 <= int(size) <= 64 else "",
             keys=_button_row_html(_SCREEN_BUTTONS)
-            + _button_row_html((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if acts else _VIEW_BUTTONS),
+            + _button_row_html((*_CONTROL_BUTTONS, *_VIEW_BUTTONS) if has_token else _VIEW_BUTTONS),
         )
         return secure_response(request, text, "text/html", styles=STYLES)
 
@@ -201,27 +201,19 @@ class DashboardSite(Site):
         dashboard.
         """
         options = self._options
+        watch = ViewerOptions(options.title, appearance=options.appearance)
         if options.recording:
-            viewer.watch = ViewerOptions(
-                options.title,
-                recording=options.recording,
-                appearance=options.appearance,
-                refusal=RECORDING_NOTICE,
-            )
+            viewer.watch = replace(watch, recording=options.recording, refusal=RECORDING_NOTICE)
             return
         dashboard_socket, viewer.feed = socket.socketpair()
+        permission = PERMISSION_CONTROL if can_inject_faults else PERMISSION_READ
         with dashboard_socket:
-            socket.send_fds(
-                self._handover,
-                [PERMISSION_CONTROL if can_inject_faults else PERMISSION_READ],
-                [dashboard_socket.fileno()],
-            )
-        viewer.watch = ViewerOptions(
-            options.title,
-            viewer.feed.fileno(),
-            can_inject_faults,
-            options.simulated,
-            appearance=options.appearance,
+            socket.send_fds(self._handover, [permission], [dashboard_socket.fileno()])
+        viewer.watch = replace(
+            watch,
+            feed=viewer.feed.fileno(),
+            acts=can_inject_faults,
+            simulated=options.simulated,
             refusal=TOKEN_REQUIRED_NOTICE if options.token else READ_ONLY_NOTICE,
             routed=options.routed,
         )

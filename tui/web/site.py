@@ -168,15 +168,15 @@ class Site:
         return secure_response(request, self._files[name], MEDIA_TYPES[name.rpartition(".")[2]])
 
     async def socket(self, request: web.Request) -> web.StreamResponse:
-        acts = self.admit(request)
+        has_token = self.admit(request)
         if self.page_only and request.headers.get("Origin") is None:
             raise web.HTTPForbidden(text=self.no_page)
-        if not self.room_for(can_inject_faults=acts):
+        if not self.room_for(can_inject_faults=has_token):
             raise web.HTTPServiceUnavailable(text=self.full.format(self.viewers_max))
         websocket = web.WebSocketResponse(
             heartbeat=HEARTBEAT_S, max_msg_size=self.message_bytes_max, compress=self.compress
         )
-        page = ViewerConnection(websocket, can_inject_faults=acts)
+        page = ViewerConnection(websocket, can_inject_faults=has_token)
         self.pages.add(page)
         try:
             await websocket.prepare(request)

@@ -23,7 +23,7 @@ from cluster.values.evidence import Evidence
 from cluster.values.members import Address, MemberState, NodeId
 from cluster.values.observed import PeerTraffic, RingLayout, SystemTraits
 from cluster.values.snapshot import EngineInfo, HintCount
-from tui.engines.addresses import parse_connect_options
+from tui.engines.addresses import format_address, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.cassandra import availability, health
 from tui.engines.cassandra.client import TERMS, CassandraClient, NodeNames
@@ -36,7 +36,7 @@ from tui.engines.cassandra.replies import DEPARTED, NodeReport, Verdict, to_epoc
 from tui.engines.cassandra.state import ClusterState
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding
-from tui.engines.poll import NO_ADDRESS, Poll, PolledNode, PolledState
+from tui.engines.poll import NO_ADDRESS, DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined, size
 
@@ -107,8 +107,7 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
             if row.client_address and not has_tls_port:
                 yield Peer(name, (row.client_address,))
                 continue
-            host = f"[{row.address}]" if ":" in row.address else row.address
-            announced = row.client_address or Address(f"{host}:{port}")
+            announced = row.client_address or format_address(row.address, port)
             other = Address(f"{announced.rpartition(':')[0]}:{port}")
             is_candidate = has_tls_port and other not in (announced, reply.address)
             yield Peer(name, (other, announced) if is_candidate else (announced,))
@@ -201,13 +200,13 @@ class CassandraAdapter(PollingAdapter[NodeReport]):
     def _promote_troubled_nodes(self, state: ClusterState) -> None:
         """Poll a secondary node fully and continuously once it has a problem, or stores hints."""
         endpoints, accused = self.poller.endpoints, frozenset[NodeId]().union(*state.views)
-        troubled = [
+        affected = [
             e
             for e in endpoints
             if not e.primary
             and (e.error or e.id in accused or (e.reply and (e.reply.links or e.reply.hints)))
         ]
-        for endpoint in troubled[: max(0, PRIMARIES_MAX - sum(e.primary for e in endpoints))]:
+        for endpoint in affected[: max(0, PRIMARIES_MAX - sum(e.primary for e in endpoints))]:
             endpoint.primary = True
 
     async def report(self, responded: Sequence[Endpoint[NodeReport]], every_us: int) -> Poll:
@@ -256,19 +255,18 @@ def _keyspace_ring_layouts(
     return {name: place(owners, factors) for name, factors in keyspaces if factors}
 
 
-def _node_detail_rows(reply: NodeReport) -> Iterator[tuple[str, str]]:
+def _node_detail_rows(reply: NodeReport) -> Iterator[DetailRow]:
     """Yield the Cassandra-specific rows of a node's details."""
-    for node in reply.topology.owners:
-        if node.name == reply.name:
-            yield "location", f"{node.dc}/{node.rack}"
+    node = next((node for node in reply.topology.owners if node.name == reply.name), None)
+    if node:
+        yield "location", f"{node.dc}/{node.rack}"
     if own := reply.gossip.get(reply.name):
         yield "ring state", own.status.lower()
         yield "schema", (own.schema or "")[:8]
         if own.load and own.load.replace(".", "").replace("E", "").isdecimal():
             yield "data size", size(float(own.load))
-    for node in reply.topology.owners:
-        if node.name == reply.name and node.tokens:
-            yield "tokens", f"{len(node.tokens):,}"
+    if node and node.tokens:
+        yield "tokens", f"{len(node.tokens):,}"
     if estimated := sorted(name for name in reply.down if reply.verdicts[name].estimated):
         yield "estimated down", joined(estimated)
     yield "version", reply.topology.version

@@ -14,9 +14,10 @@ from cluster.values.members import NodeId
 from tui.engines.cassandra.liveness import PAUSE_US
 from tui.engines.cassandra.placement import ANY_DC, ReplicaSet, under_replicated_ranges
 from tui.engines.cassandra.replies import HIBERNATING, REMOVING, STOPPED
-from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, ordered, percent
+from tui.engines.cassandra.state import ClusterState, KeyspaceGroup, percent
 from tui.engines.errors import PollErrorKind
 from tui.engines.findings import CandidateFinding
+from tui.engines.grouping import group_pairs, ordered
 from tui.engines.poller import SlowQueryError
 from tui.view.format import counted, joined, with_verb
 
@@ -72,16 +73,14 @@ def check(state: ClusterState) -> Iterator[CandidateFinding]:
     permanent = {(s.dc, s.group.names) for s in undersized}
     outages: list[tuple[list[Shortage], frozenset[NodeId], list[NodeId]]] = []
     for down, coordinators in views.items():
-        by_dc: dict[str, list[Shortage]] = {}
-        for shortage in _shortages(state, down):
-            if (shortage.dc, shortage.group.names) not in permanent:
-                by_dc.setdefault(shortage.dc, []).append(shortage)
+        by_dc = group_pairs(
+            (s.dc, s) for s in _shortages(state, down) if (s.dc, s.group.names) not in permanent
+        )
         through = coordinators if len(views) > 1 else []
         outages += [(sorted(found, key=_severity), down, through) for found in by_dc.values()]
+    outages.sort(key=lambda outage: _severity(outage[0][0]))
     explained: set[NodeId] = set()
-    for number, (shortages, down, through) in enumerate(
-        sorted(outages, key=lambda o: _severity(o[0][0]))
-    ):
+    for number, (shortages, down, through) in enumerate(outages):
         finding = _quorum_finding(state, shortages, down, through)
         explained.update(finding.nodes)
         lasts_us = 0 if down <= state.down else DISAGREEMENT_US
@@ -161,9 +160,8 @@ def _quorum_finding(
     more += len(group.names) - 1
     short = f"{start} {group.names[0]} and {more:,} more" if more else f"{start} {group.label}"
     stopped = [name for name in names if name in state.down]
-    brief = (
-        f"{with_verb(names, 'is', 'are')} {'down' if len(stopped) == len(names) else 'unreachable'}"
-    )
+    condition = "down" if len(stopped) == len(names) else "unreachable"
+    brief = f"{with_verb(names, 'is', 'are')} {condition}"
     cause = f"{brief} ({_describe_dcs_and_racks(state, names)})"
     live = state.owners.keys() - state.down
     if not dc and (lost := under_replicated_ranges(group.layout, live, 1).share):
@@ -205,12 +203,14 @@ def _dead_owner_finding(
             rings = group.names
             break
     first = step = _recovery_advice(state, dead)
-    can_be_lost = [
-        name for name in dead if recovery_action_of(state, name) in (START, START_OR_RECONNECT)
-    ]
+    can_be_lost = [n for n in dead if recovery_action_of(state, n) in (START, START_OR_RECONNECT)]
     if can_be_lost and not clients_fail and not state.unlisted_peers():
         name = can_be_lost[0]
-        step += f"; if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, {_replacement_advice(name)}"
+        step += (
+            f"; if {'its data' if len(dead) == 1 else f'the data of {name}'} is lost, start an "
+            f"empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
+            "and then run nodetool repair --full on the new node"
+        )
     step += _stop_note(state, dead)
     return Finding(
         "copies-missing", impact, cause, dead, next_step=step, first_step=first,
@@ -227,14 +227,6 @@ def _stop_note(state: ClusterState, names: Collection[NodeId]) -> str:
         HIBERNATING: "if nodetool netstats shows no replacement there, check whether the node was started with -Dcassandra.join_ring=false",
     }  # fmt: skip
     return "".join(f"; {note}" for status, note in notes.items() if status in statuses)
-
-
-def _replacement_advice(name: NodeId) -> str:
-    """Return instructions for replacing a node that is permanently down."""
-    return (
-        f"start an empty node in the same rack with -Dcassandra.replace_address_first_boot={name}, "
-        "and then run nodetool repair --full on the new node"
-    )
 
 
 def _check_links(state: ClusterState) -> Iterator[Finding]:
@@ -275,10 +267,9 @@ def _check_withdrawn_nodes(state: ClusterState) -> Iterator[Finding]:
 
 def _check_liveness_disagreement(state: ClusterState) -> Iterator[CandidateFinding]:
     """Report running nodes that other nodes consider down."""
-    accusers: dict[tuple[NodeId, ...], list[NodeId]] = {}
-    for name, report in state.reports.items():
-        if accused := ordered(report.down - state.down - state.withdrawn):
-            accusers.setdefault(accused, []).append(name)
+    explained = state.down | state.withdrawn
+    accusers = group_pairs((ordered(r.down - explained), n) for n, r in state.reports.items())
+    accusers.pop((), None)
     if not accusers:
         return
     cause = "; ".join(
@@ -351,12 +342,10 @@ def _describe_dcs_and_racks(state: ClusterState, names: Collection[NodeId]) -> s
     """Return text that lists the data centres and racks of the given nodes. If the state of the
     nodes is estimated, the text includes a note about that.
     """
-    racks: dict[str, set[str]] = {}
-    for name in names:
-        racks.setdefault(state.owners[name].dc, set()).add(state.owners[name].rack)
+    racks = group_pairs(sorted({(state.owners[n].dc, NodeId(state.owners[n].rack)) for n in names}))
     parts = [
-        f"{dc}, {'rack' if len(rack_names) == 1 else 'racks'} {joined(sorted(map(NodeId, rack_names)), 9)}"
-        for dc, rack_names in sorted(racks.items())
+        f"{dc}, {'rack' if len(rack_names) == 1 else 'racks'} {joined(rack_names, 9)}"
+        for dc, rack_names in racks.items()
     ]
     return "; ".join([*parts, ESTIMATE_NOTE] if state.is_down_state_estimated(names) else parts)
 
@@ -384,9 +373,7 @@ def _recovery_advice(
     """Return advice on how to bring back nodes that their peers consider down. If the peers
     disagree, `observers` are the peers that consider the nodes down.
     """
-    steps: dict[RecoveryAction, list[NodeId]] = {}
-    for name in names:
-        steps.setdefault(recovery_action_of(state, name), []).append(name)
+    steps = group_pairs((recovery_action_of(state, name), name) for name in names)
     verbs = {action: action.verb for action in steps}
     if observers:
         source = joined([*observers], 3)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from cluster.runtime import clock
 from cluster.values.members import Address, NodeId
+from tui.engines.addresses import format_address
 from tui.engines.cassandra.connection import (
     CONNECT_TIMEOUT_S,
     INVALID_QUERY,
@@ -81,7 +82,7 @@ class NodeNames:
 
     def name_of(self, host: str, port: int) -> NodeId:
         host = _canonical_ip(host)
-        return NodeId(_format_address(host, port) if host in self._shared_hosts else host)
+        return NodeId(format_address(host, port) if host in self._shared_hosts else host)
 
 
 class CassandraClient:
@@ -141,7 +142,8 @@ class CassandraClient:
 
     def _on_event(self, change: str, host: str, port: int) -> None:
         if change in ("UP", "DOWN"):
-            self._liveness.record_event(_format_address(host, port), change == "UP", clock.now())
+            address = format_address(_canonical_ip(host), port)
+            self._liveness.record_event(address, change == "UP", clock.now())
         self._on_change()
 
     async def _read(self, connection: Connection, row: type[Row]) -> tuple[Row, ...]:
@@ -305,11 +307,6 @@ def _canonical_ip(host: str) -> str:
     return str(ip_address(host.strip("[]").partition("%")[0]))
 
 
-def _format_address(host: str, port: int) -> Address:
-    host = _canonical_ip(host)
-    return Address(f"[{host}]:{port}" if ":" in host else f"{host}:{port}")
-
-
 def _parse_address(text: str) -> tuple[str, int]:
     """Split Java's form of a socket address, which is `[NAME/]IP:PORT`."""
     host, _, port = text.rpartition("/")[2].rpartition(":")
@@ -318,7 +315,8 @@ def _parse_address(text: str) -> tuple[str, int]:
 
 @lru_cache(maxsize=4_096)
 def _client_address(text: str) -> Address:
-    return _format_address(*_parse_address(text))
+    host, port = _parse_address(text)
+    return format_address(_canonical_ip(host), port)
 
 
 def _normalize_client_address(row: GossipRow) -> GossipRow:

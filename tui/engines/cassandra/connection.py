@@ -21,6 +21,7 @@ from typing import Any, Final, NamedTuple
 from cluster.client.connections import open_streams
 from cluster.values.members import Address
 from tui.engines.errors import PollError
+from tui.engines.poller import cancel_and_wait
 from tui.engines.registry import EngineError
 
 if find_spec("cassandra") is None:
@@ -50,6 +51,7 @@ BAD_CREDENTIALS: Final = 0x0100
 UNAUTHORIZED: Final = 0x2100
 INVALID_QUERY: Final = 0x2200
 MINIMUM: Final = "masterless requires Cassandra 4.1 or later"
+StreamIdAndMessage = tuple[int, Any]
 
 
 class Access(NamedTuple):
@@ -200,12 +202,10 @@ class Connection:
         self._fail(_reset())
         if self._writer is not None:
             self._writer.transport.abort()
-        if self._receiver is not None:
-            self._receiver.cancel()
-            await asyncio.gather(self._receiver, return_exceptions=True)
+        await cancel_and_wait(self._receiver)
 
 
-async def _read_message(reader: asyncio.StreamReader) -> tuple[int, Any]:
+async def _read_message(reader: asyncio.StreamReader) -> StreamIdAndMessage:
     """Read one frame, and return its stream ID and its decoded message. Raises ValueError if the
     frame is invalid.
     """

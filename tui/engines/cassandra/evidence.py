@@ -14,8 +14,9 @@ from tui.engines.cassandra.replies import (
     RING_CHANGES,
     parse_release,
 )
-from tui.engines.cassandra.state import ClusterState, ordered
+from tui.engines.cassandra.state import ClusterState
 from tui.engines.cassandra.streams import operation_name
+from tui.engines.grouping import ordered
 from tui.view.format import joined
 
 
@@ -50,12 +51,11 @@ def _operations(state: ClusterState) -> Iterator[Requirement]:
     for name in ordered(state.members - state.withdrawn):
         if change := RING_CHANGES.get(state.status_of(name)):
             own = {stream for stream in streams if name in stream[0]}
-            partners = {
-                node for nodes, _ in own for node in nodes
-            } or state.owners.keys() - state.down
-            operations[f"the {change} of {name}"] = partners | (
-                {name} if change != "removal" else set()
-            )
+            partners = {node for nodes, _ in own for node in nodes}
+            partners = partners or state.owners.keys() - state.down
+            if change != "removal":
+                partners.add(name)
+            operations[f"the {change} of {name}"] = partners
             streams -= own
     for nodes, operation in sorted(streams):
         operations.setdefault(f"the {operation} streams", set()).update(nodes)
@@ -95,9 +95,8 @@ def skipped_checks(state: ClusterState) -> Iterator[SkippedCheck]:
                 f'its gossip status "{status}" is unknown' if status else "it has no gossip status"
             )
             yield SkippedCheck(f"the state of {name}", reason)
-    for status in sorted(
-        {r.status for *_, r in state.streams() if not (r.active or r.succeeded or r.failed)}
-    ):
+    statuses = {r.status for *_, r in state.streams() if not (r.active or r.succeeded or r.failed)}
+    for status in sorted(statuses):
         yield SkippedCheck("a stream", f'its status "{status}" is unknown')
     if len({view | state.withdrawn for view in state.views}) > 1:
         yield SkippedCheck("which nodes can stop", "the nodes don't all reach the same peers")

@@ -11,8 +11,9 @@ from cluster.values.members import NodeId
 from tui.engines.cassandra import streams
 from tui.engines.cassandra.placement import ANY_DC, TokenOwner
 from tui.engines.cassandra.replies import to_epoch_us
-from tui.engines.cassandra.state import ClusterState, ordered, percent
+from tui.engines.cassandra.state import ClusterState, percent
 from tui.engines.findings import CandidateFinding
+from tui.engines.grouping import group_pairs, ordered
 from tui.view.format import counted, duration, joined, with_verb
 from tui.view.ring_ranges import ownership_fractions
 
@@ -88,10 +89,10 @@ def _restart_advice(state: ClusterState, names: Sequence[NodeId]) -> str:
 
 
 def _check_schema(state: ClusterState) -> Iterator[Finding]:
-    versions: dict[str, list[NodeId]] = {}
-    for name in ordered(state.owners.keys() - state.down):
-        if (row := state.gossip.get(name)) and row.schema:
-            versions.setdefault(row.schema, []).append(name)
+    live = ordered(state.owners.keys() - state.down)
+    versions = group_pairs(
+        (row.schema, n) for n in live if (row := state.gossip.get(n)) and row.schema
+    )
     if len(versions) < 2:
         return
     groups = sorted(versions.items(), key=lambda entry: -len(entry[1]))

@@ -17,6 +17,7 @@ BROKEN_US: Final = 2_500_000
 """Microseconds for which messages must wait before a link counts as broken."""
 RETRY_US: Final = 5_000_000
 """Microseconds within which a node repeats a failed connection attempt."""
+IsBrokenByPeer = dict[NodeId, bool]
 
 
 class LinkTracker:
@@ -27,7 +28,7 @@ class LinkTracker:
         """The reading and the time at which each queue was first seen with messages."""
         self._previous: Mapping[NodeId, OutboundRow] = {}
 
-    def update(self, outbound: Mapping[NodeId, OutboundRow], at: int) -> dict[NodeId, bool]:
+    def update(self, outbound: Mapping[NodeId, OutboundRow], at: int) -> IsBrokenByPeer:
         """Record one reading, and return the value of `NodeReport.links`."""
         waiting, links = {}, {}
         for name, row in outbound.items():

@@ -18,6 +18,7 @@ BURST_US: Final = 1_000_000
 """Microseconds within which drops count as one event."""
 RECENT_US: Final = 10_000_000
 """Microseconds for which an event is remembered. Two events are a fault."""
+IsDropping = bool | None
 
 
 class DropTracker:
@@ -28,7 +29,7 @@ class DropTracker:
         self._changed_at = 0
         self._events: list[int] = []
 
-    def update(self, inbound: Iterable[InboundRow], at: int) -> bool | None:
+    def update(self, inbound: Iterable[InboundRow], at: int) -> IsDropping:
         """Record one reading, and return the value of `NodeReport.drops`."""
         total = sum(row.expired_count for row in inbound)
         self._events = [time for time in self._events if at - time < RECENT_US]

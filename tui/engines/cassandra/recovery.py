@@ -16,8 +16,9 @@ from cluster.values.observed import RecoveryStage
 from tui.engines.cassandra.availability import AWAIT_REPLACEMENT, recovery_action_of
 from tui.engines.cassandra.health import members_past_hint_window
 from tui.engines.cassandra.replies import REPAIR, to_epoch_us
-from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
+from tui.engines.cassandra.state import REMINDER_US, ClusterState
 from tui.engines.findings import CandidateFinding
+from tui.engines.grouping import ordered
 
 
 class _PendingRepair(NamedTuple):

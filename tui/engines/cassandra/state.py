@@ -22,11 +22,13 @@ from tui.engines.cassandra.replies import (
 )
 from tui.engines.checks import quorum_size
 from tui.engines.errors import PollError
+from tui.engines.grouping import ordered
 from tui.view.format import joined
 
 AUTH_KEYSPACE: Final = "system_auth"
 REMINDER_US: Final = 3_600_000_000
 """Microseconds for which a past event is reported if its remedy might leave no trace."""
+NodePeersAndStream = tuple[NodeId, tuple[NodeId, ...], StreamRow]
 
 
 class Level(NamedTuple):
@@ -121,7 +123,8 @@ class ClusterState:
             for peer, is_broken in report.links.items()
             if peer in self.owners and peer not in self.down and peer not in report.down
         ]
-        self.broken_links = sorted({ordered((a, b)) for a, b, is_broken in links if is_broken})
+        pairs = (sorted((a, b), key=natural_order) for a, b, is_broken in links if is_broken)
+        self.broken_links = sorted({(a, b) for a, b in pairs})
         """The pairs of nodes that can't exchange messages, although they consider each other up."""
         self.has_pending_estimate = not all(is_broken for *_, is_broken in links) or any(
             verdict.pending for report in reports.values() for verdict in report.verdicts.values()
@@ -178,7 +181,7 @@ class ClusterState:
             for name in names
         )
 
-    def streams(self) -> Iterator[tuple[NodeId, tuple[NodeId, ...], StreamRow]]:
+    def streams(self) -> Iterator[NodePeersAndStream]:
         """Yield a tuple for each stream: the node that reports the stream, the stream's peers, and
         the stream's row.
         """
@@ -205,13 +208,9 @@ class ClusterState:
         # A finished replacement announces one of its tokens before the nodes' tables list it.
         tokens = {str(token) for token in self.owners[name].tokens} if name in self.owners else ()
         for candidate in ordered(self.gossip.keys() - self.owners.keys()):
-            status, _, token = (self.gossip[candidate].status_with_port or "").partition(",")
-            if (
-                status == "NORMAL"
-                and token in tokens
-                and old
-                and _version(self.gossip[candidate]) > _version(old)
-            ):
+            row = self.gossip[candidate]
+            status, _, token = (row.status_with_port or "").partition(",")
+            if status == "NORMAL" and token in tokens and old and _version(row) > _version(old):
                 return candidate
         return None
 
@@ -230,10 +229,6 @@ def _separate_clusters(reports: Mapping[NodeId, NodeReport]) -> list[set[NodeId]
 
 def _version(row: GossipRow) -> tuple[int, int]:
     return row.generation or 0, row.heartbeat or 0
-
-
-def ordered(names: Collection[NodeId]) -> tuple[NodeId, ...]:
-    return tuple(sorted(names, key=natural_order))
 
 
 def percent(share: float) -> str:

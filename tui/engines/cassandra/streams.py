@@ -20,7 +20,8 @@ from tui.engines.cassandra.replies import (
     StreamRow,
     to_epoch_us,
 )
-from tui.engines.cassandra.state import REMINDER_US, ClusterState, ordered
+from tui.engines.cassandra.state import REMINDER_US, ClusterState
+from tui.engines.grouping import ordered
 from tui.view.format import duration, joined, size, with_verb
 
 STALLED_US: Final = 300_000_000

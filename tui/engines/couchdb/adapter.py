@@ -23,7 +23,7 @@ from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId, natural_order
 from cluster.values.observed import SkippedCheck, SystemTraits
 from cluster.values.snapshot import EngineInfo
-from tui.engines.addresses import ConnectOptions, parse_connect_options
+from tui.engines.addresses import ConnectOptions, format_address, parse_connect_options
 from tui.engines.base import PollingAdapter
 from tui.engines.checks import SETTLE_US, check_versions, unknown_addresses
 from tui.engines.couchdb.advice import choose_step, with_one_step
@@ -39,14 +39,15 @@ from tui.engines.couchdb.copies import ReplicaTracker
 from tui.engines.couchdb.copy_reader import ReplicaReader
 from tui.engines.couchdb.evidence import find_unverified, gather_evidence
 from tui.engines.couchdb.health import RISKS, check_cluster
-from tui.engines.couchdb.phrases import first_databases, ordered
+from tui.engines.couchdb.phrases import first_databases
 from tui.engines.couchdb.recovery import CatchUp, RecoveryMonitor
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import display_order
 from tui.engines.errors import PollError
 from tui.engines.findings import CandidateFinding, unknown_address_finding
+from tui.engines.grouping import ordered
 from tui.engines.http import HttpClient
-from tui.engines.poll import Poll, PolledNode, PolledState
+from tui.engines.poll import DetailRow, Poll, PolledNode, PolledState
 from tui.engines.poller import Endpoint, Peer, Schedule
 from tui.view.format import joined
 
@@ -109,9 +110,7 @@ class CouchAdapter(PollingAdapter[NodeReply]):
         for name in sorted(reply.membership.cluster_nodes):
             host = name.partition("@")[2]
             if re.fullmatch(r"[\w.-]+|[\da-fA-F:]+", host):
-                yield Peer(
-                    name, (Address(f"[{host}]:{port}" if ":" in host else f"{host}:{port}"),)
-                )
+                yield Peer(name, (format_address(host, port),))
 
     def fingerprint(self, reply: NodeReply) -> object:
         members = reply.membership.cluster_nodes
@@ -299,14 +298,13 @@ def _mark_risks(findings: Sequence[Finding]) -> tuple[Finding, ...]:
     """Set `clients_served` on the first finding if there are alarms and all of them have a subcode
     in `RISKS`.
     """
-    alarms = [finding for finding in findings if finding.alarm]
+    alarms = {finding.subcode for finding in findings if finding.alarm}
     if not alarms:
         return tuple(findings)
-    is_served = all(finding.subcode in RISKS for finding in alarms)
-    return replace(findings[0], clients_served=is_served), *findings[1:]
+    return replace(findings[0], clients_served=alarms <= RISKS), *findings[1:]
 
 
-def _node_detail_rows(reply: NodeReply) -> Iterator[tuple[str, str]]:
+def _node_detail_rows(reply: NodeReply) -> Iterator[DetailRow]:
     if reply.status != "ok":
         yield "/_up", reply.status
     yield "shard copies", f"{reply.maps.copy_counts.get(reply.name, 0):,}"

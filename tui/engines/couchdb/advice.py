@@ -21,8 +21,9 @@ from cluster.values.members import NodeId
 from tui.engines.couchdb.availability import Level, find_shortage
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import Readings, Shard
-from tui.engines.couchdb.phrases import describe_databases, name_or_count, ordered
+from tui.engines.couchdb.phrases import describe_databases, name_or_count
 from tui.engines.couchdb.recovery import CatchUp
+from tui.engines.grouping import ordered
 from tui.view.format import joined
 
 _SETTING: Final = "couchdb/maintenance_mode"
@@ -30,6 +31,7 @@ _REPLACE: Final = '"Replace a node" in `help couchdb`'
 _RECOVER: Final = '"Recover hidden documents" in `help couchdb`'
 _JOIN: Final = '"Add a node that has its own databases" in `help couchdb`'
 _SHORTAGES: Final = ("no-live-copy", "below-quorum", "copies-down", "idle-member-down")
+OldAndNewName = tuple[NodeId, NodeId]
 
 
 class Step(NamedTuple):
@@ -139,7 +141,7 @@ def _restore_nodes(
     return Step(f"{start}; if it is lost, see {_REPLACE}", short, _SHORTAGES)
 
 
-def _find_renamed_node(state: ClusterState) -> tuple[NodeId, NodeId] | None:
+def _find_renamed_node(state: ClusterState) -> OldAndNewName | None:
     """Return an absent owner and a running node that owns nothing, if they could be the same node."""
     idle = [name for name in state.idle_members if name in state.replies]
     if len(state.down) == len(idle) == 1 and state.maps.copy_counts.keys() == {*state.down}:

@@ -13,11 +13,12 @@ from typing import Final, NamedTuple
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import NodeId
 from tui.engines.couchdb.cluster_state import Absence, ClusterState
-from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count, ordered
+from tui.engines.couchdb.phrases import RINGS_MAX, name_or_count
 from tui.engines.couchdb.replies import NodeReply
 from tui.engines.couchdb.shard_maps import ShardMaps, to_ring_layout
+from tui.engines.grouping import ordered
 from tui.view.format import counted, joined, with_verb
-from tui.view.ring_ranges import below, owners_of
+from tui.view.ring_ranges import ranges_below
 
 
 class Level(IntEnum):
@@ -84,12 +85,9 @@ def find_shortage(maps: ShardMaps, unusable: frozenset[NodeId], level: Level) ->
         if not layout.members or (level and unusable.isdisjoint(layout.members)):
             continue
         needed = (1, layout.quorum, layout.replicas)[level]
-        if fraction := below(layout, unusable, needed)[1]:
-            ranges = ({*owners_of(layout, index)} for index in range(len(layout.ends)))
-            owners = unusable & {
-                n for each in ranges if len(each - unusable) < needed for n in each
-            }
-            affected.append(Shortage(level, (names[0],), fraction, len(names), owners))
+        _, fraction, owners = ranges_below(layout, unusable, needed)
+        if fraction:
+            affected.append(Shortage(level, (names[0],), fraction, len(names), owners & unusable))
     if not affected:
         return None
     affected.sort(key=lambda s: (s.rings[0].startswith("_"), -s.fraction, s.rings))

@@ -41,7 +41,7 @@ from tui.engines.couchdb.replies import (
 from tui.engines.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
 from tui.engines.errors import PollError, SystemWording
 from tui.engines.http import Decoded, HttpClient
-from tui.engines.poller import Endpoint
+from tui.engines.poller import Endpoint, cancel_and_wait
 
 TERMS: Final = SystemWording("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"
@@ -181,8 +181,7 @@ class CouchNode:
                 raise LoginTimeoutError(self._address)
             return task.result()
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel_and_wait(task)
 
     async def _try(self, subject: str, name: NodeId, update: Awaitable[None]) -> None:
         """Run an update without which the node can still be judged, and record its failure."""

@@ -16,6 +16,7 @@ from tui.engines.couchdb.shard_maps import (
     have_separate_origins,
 )
 from tui.engines.errors import PollError
+from tui.engines.grouping import ordered
 
 Absence = Literal["down", "unreachable", "hung", "disconnected", "maintenance", "removed"]
 """The reason why a node can't use the copies of an owner."""
@@ -55,7 +56,7 @@ class ClusterState:
         self.removed_owners = sorted(self.maps.copy_counts.keys() - self.members, key=natural_order)
         self.idle_members = sorted(self.members - self.maps.copy_counts.keys(), key=natural_order)
         """The members that own no range."""
-        self.down = tuple(sorted(self.members - self.connected - self.hung, key=natural_order))
+        self.down = ordered(self.members - self.connected - self.hung)
         self.stopped = frozenset(
             n for n in self.down if n in errors and errors[n].kind == "refused"
         )
@@ -80,10 +81,8 @@ class ClusterState:
     @cached_property
     def databases_created_twice(self) -> list[str]:
         """The databases that were created separately on disconnected nodes."""
-        if (
-            not self.is_split
-            and len({r.membership.cluster_nodes for r in self.replies.values()}) < 2
-        ):
+        member_lists = {reply.membership.cluster_nodes for reply in self.replies.values()}
+        if len(member_lists) < 2 and not any(map(self.disconnected_peers, self.replies)):
             return []
         all_maps = [maps.by_database for maps in self._complete.values()]
         return [
@@ -91,11 +90,6 @@ class ClusterState:
             for name in sorted(self.differing, key=display_order)
             if have_separate_origins([maps[name] for maps in all_maps if name in maps])
         ]
-
-    @cached_property
-    def is_split(self) -> bool:
-        """Whether some running members aren't connected to each other."""
-        return any(map(self.disconnected_peers, self.replies))
 
     def databases_hidden_by(self, outsider: NodeId) -> list[str]:
         """Return the databases that exist both in the cluster and, separately, on a node that isn't

@@ -16,7 +16,7 @@ from all owners, with checkpoints, after the verification began.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -151,12 +151,7 @@ class ReplicaTracker:
 
     def verify(self, node: NodeId, maps: ShardMaps, at: int) -> None:
         """Start verifying that each copy on `node` has the writes that were made before `at`."""
-        pending = {
-            Shard(database, each.suffix, name): 0
-            for database, each in maps.by_database.items()
-            for name, owners in comparable_ranges(each.placement).items()
-            if node in owners
-        }
+        pending = {shard: 0 for shard, owners in _shards_with_owners(maps) if node in owners}
         self.verifications[node] = CatchUpVerification(at, pending)
         self._urgent |= dict.fromkeys(pending)
 
@@ -182,11 +177,7 @@ class ReplicaTracker:
         return {shard: _shard_owners(shard, maps) for shard in shards}
 
     def _start_range_scan(self, maps: ShardMaps, at: int) -> None:
-        self._queue = deque(
-            Shard(database, each.suffix, name)
-            for database, each in maps.by_database.items()
-            for name in comparable_ranges(each.placement)
-        )
+        self._queue = deque(shard for shard, _ in _shards_with_owners(maps))
         self._pass_at, self.total = at, len(self._queue)
         current = set(self._queue)
         self._in_sync = {s: value for s, value in self._in_sync.items() if s in current}
@@ -287,6 +278,12 @@ def _has_caught_up(copy: ReplicaState, goal: _CatchUpTarget, current: _CatchUpTa
 
 def _hash_update_sequences(copies: Readings) -> int:
     return hash(frozenset((copy.uuid, copy.update_seq) for copy in copies.values()))
+
+
+def _shards_with_owners(maps: ShardMaps) -> Iterator[tuple[Shard, Collection[NodeId]]]:
+    for database, each in maps.by_database.items():
+        for name, owners in comparable_ranges(each.placement).items():
+            yield Shard(database, each.suffix, name), owners
 
 
 def _shard_owners(shard: Shard, maps: ShardMaps) -> Mapping[NodeId, tuple[str, ...]]:

@@ -10,10 +10,11 @@ from cluster.values.evidence import Evidence, Requirement
 from cluster.values.observed import SkippedCheck
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import Readings, Shard
-from tui.engines.couchdb.phrases import describe_databases, ordered
+from tui.engines.couchdb.phrases import describe_databases
 from tui.engines.couchdb.recovery import CatchUp
 from tui.engines.couchdb.replies import MAINTENANCE, OUT_OF_SERVICE
 from tui.engines.couchdb.shard_maps import to_ring_layout
+from tui.engines.grouping import ordered
 
 KNOWN_VERSIONS: Final = re.compile(r"3\.[0-5]\.")
 _ACTIVE_JOBS: Final = ("new", "running")

@@ -21,11 +21,11 @@ from tui.engines.couchdb.phrases import (
     describe_databases,
     first_databases,
     name_or_count,
-    ordered,
 )
 from tui.engines.couchdb.recovery import CatchUp
 from tui.engines.couchdb.replies import OUT_OF_SERVICE
 from tui.engines.findings import CandidateFinding, connected_components
+from tui.engines.grouping import ordered
 from tui.view.format import counted, joined, with_verb
 
 SYNC_US: Final = 3_000_000

@@ -5,16 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
-from cluster.values.members import NodeId, natural_order
+from cluster.values.members import NodeId
 from tui.engines.couchdb.shard_maps import display_order
 from tui.view.format import counted
 
 RINGS_MAX: Final = 32
 """Maximum number of databases that a finding lists as affected."""
-
-
-def ordered(names: Iterable[NodeId]) -> tuple[NodeId, ...]:
-    return tuple(sorted({*names}, key=natural_order))
 
 
 def name_or_count(names: Sequence[NodeId]) -> str:

@@ -17,8 +17,9 @@ from cluster.values.members import NodeId
 from cluster.values.observed import RecoveryStage, StageState
 from tui.engines.couchdb.cluster_state import ClusterState
 from tui.engines.couchdb.copies import ReplicaTracker
-from tui.engines.couchdb.phrases import first_databases, ordered
+from tui.engines.couchdb.phrases import first_databases
 from tui.engines.couchdb.shard_maps import ShardMaps, find_added_owners
+from tui.engines.grouping import ordered
 from tui.view.format import counted, joined
 
 START: Final = "Start the node"
@@ -68,7 +69,7 @@ class RecoveryMonitor:
 
     def __init__(self, copies: ReplicaTracker) -> None:
         self._copies = copies
-        self._away: set[NodeId] = set()
+        self._unverified: set[NodeId] = set()
         """The members that might have missed writes, and whose verification hasn't started."""
         self._started_at: dict[NodeId, int] = {}
         self._maps: ShardMaps | None = None
@@ -78,17 +79,16 @@ class RecoveryMonitor:
     def start_verifications(self, state: ClusterState, at: int) -> None:
         """Start verifying the copies of the nodes that need it, and stop where it isn't possible."""
         verifications = self._copies.verifications
-        self._away |= self._nodes_needing_catch_up(state)
-        self._away |= {lag.node for lag in self._copies.lags}.union(
-            state.in_maintenance
-        ).difference(verifications)
-        self._away &= state.members
-        for name in (*self._away, *verifications):
+        self._unverified |= self._nodes_needing_catch_up(state)
+        lagging = {lag.node for lag in self._copies.lags}
+        self._unverified |= lagging.union(state.in_maintenance).difference(verifications)
+        self._unverified &= state.members
+        for name in (*self._unverified, *verifications):
             if name not in state.replies or _find_verification_blockers(state, name):
                 verifications.pop(name, None)
-                self._away |= {name} & state.members
-            elif name in self._away and state.maps.complete:
-                self._away.remove(name)
+                self._unverified |= {name} & state.members
+            elif name in self._unverified and state.maps.complete:
+                self._unverified.remove(name)
                 self._copies.verify(name, state.maps, at)
 
     def _nodes_needing_catch_up(self, state: ClusterState) -> set[NodeId]:
@@ -113,7 +113,7 @@ class RecoveryMonitor:
         verifications, lags = self._copies.verifications, self._copies.lags
         catch_ups: list[CatchUp] = []
         progress: dict[NodeId, tuple[tuple[int, int], int]] = {}
-        for name in ordered(state.replies.keys() & {*self._away, *verifications}):
+        for name in ordered(state.replies.keys() & {*self._unverified, *verifications}):
             total = state.maps.copy_counts.get(name, 0)
             behind = {lag.shard: lag.documents for lag in lags if lag.node == name}
             pending = behind
@@ -144,7 +144,7 @@ class RecoveryMonitor:
         for name in state.removed_owners:
             detail = f"The shard maps still name {name}. CouchDB never moves its copies."
             yield RecoveryStage(name, MOVE_SHARDS, "manual", detail, 0, counts[name], "copies")
-        for name in ordered({*self._away, *by_node}):
+        for name in ordered({*self._unverified, *by_node}):
             if absence := _absence_stage(state, name):
                 yield absence
             elif name in state.replies and state.are_all_peers_down(name):

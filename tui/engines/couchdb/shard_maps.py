@@ -18,6 +18,7 @@ from msgspec.json import decode
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout, RingTerms
 from tui.engines.checks import quorum_size
+from tui.engines.grouping import group_pairs
 from tui.view.ring_ranges import build_layout
 
 RING_TERMS: Final = RingTerms("database", "shard range", "copy", "document id")
@@ -25,6 +26,8 @@ HIGHEST: Final = 2**32 - 1
 RANGE: Final = "[0-9a-f]{8}-[0-9a-f]{8}"
 """A regular expression for the name of a range, which has its first and last position."""
 _PARTITION_HASH: Final = ["couch_partition", "hash", []]
+IsValid = bool
+RangePartsByOwner = dict[NodeId, tuple[str, ...]]
 
 
 class Placement(Struct, frozen=True, cache_hash=True):
@@ -85,7 +88,7 @@ def _parse_placement(
     by_range: tuple[tuple[str, tuple[NodeId, ...]], ...],
     by_node: tuple[tuple[NodeId, tuple[str, ...]], ...],
     hash_function: str,
-) -> tuple[Placement, bool]:
+) -> tuple[Placement, IsValid]:
     """Return the placement that the `by_range` and `by_node` sections of a shard map describe, and
     whether the sections are valid.
 
@@ -123,7 +126,7 @@ def to_ring_layout(placement: Placement, members: frozenset[NodeId] = frozenset(
 
 
 @lru_cache(maxsize=1_024)
-def comparable_ranges(placement: Placement) -> dict[str, dict[NodeId, tuple[str, ...]]]:
+def comparable_ranges(placement: Placement) -> dict[str, RangePartsByOwner]:
     """Return the ranges for which copies can be compared, and the parts of each on each owner.
 
     Each copy is split separately, so one node's range can equal several ranges of another node.
@@ -163,10 +166,8 @@ class ShardMaps:
     @cached_property
     def databases_by_placement(self) -> dict[Placement, list[str]]:
         """The database names grouped by placement. Each group is sorted by `display_order`."""
-        groups: dict[Placement, list[str]] = {}
-        for name in sorted(self.by_database, key=display_order):
-            groups.setdefault(self.by_database[name].placement, []).append(name)
-        return groups
+        names = sorted(self.by_database, key=display_order)
+        return group_pairs((self.by_database[name].placement, name) for name in names)
 
     @cached_property
     def copy_counts(self) -> dict[NodeId, int]:

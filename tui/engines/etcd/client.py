@@ -46,8 +46,8 @@ from tui.engines.etcd.replies import (
     parse_peer_port,
     read,
 )
-from tui.engines.http import HttpClient
-from tui.engines.poller import Endpoint
+from tui.engines.http import HttpClient, HttpResponse
+from tui.engines.poller import Endpoint, cancel_and_wait
 
 TERMS: Final = SystemWording("etcd member", "etcd")
 NO_PATH: Final = "no such path"  # verbatim
@@ -95,6 +95,7 @@ EtcdErrorCode = Literal[
     "metrics-port", "peer-port", "",
 ]  # fmt: skip
 """The diagnosis of a failed poll, if it is more specific than its kind."""
+SlowPeriodAndMaxLatencyUs = tuple[int, int]
 
 
 class EtcdError(PollError):
@@ -151,7 +152,7 @@ class EtcdSession:
 
     async def _send(
         self, address: Address, path: str, body: bytes | None, token: str
-    ) -> tuple[int, bytes]:
+    ) -> HttpResponse:
         headers = {"Authorization": token} if token else {}
         return await self._http.request(address, path, body, headers)
 
@@ -246,14 +247,11 @@ class EtcdSession:
         specified on the member's command line.
         """
         peer_port = parse_peer_port(await self._get(address, DEBUG_VARIABLES))
-        if peer_port is None:
+        # An unencrypted list must not direct a TLS session.
+        if peer_port is None or peer_port[0] != self.scheme:
             return []
-        scheme, port = peer_port
-        if scheme != self.scheme:  # An unencrypted list must not direct a TLS session.
-            return []
-        return await fetch_members(
-            Address(f"{address.rpartition(':')[0]}:{port}"), self.tls, cluster_id
-        )
+        peer_address = Address(f"{address.rpartition(':')[0]}:{peer_port[1]}")
+        return await fetch_members(peer_address, self.tls, cluster_id)
 
     async def _get(self, address: Address, path: str) -> bytes:
         """Send an unauthenticated GET request and return the response body.
@@ -351,9 +349,8 @@ class EtcdMember:
         if not status.header.member_id:
             raise EtcdError(f"{at} responded, but not as an etcd member", "wrong-protocol")
         self.status, self.id, self.responded_at = status, status.header.member_id, clock.now()
-        if self.is_partial or (
-            not self._wants_all() and now - self._metrics_at < METRICS_INTERVAL_S
-        ):
+        is_due = self._wants_all() or now - self._metrics_at >= METRICS_INTERVAL_S
+        if self.is_partial or not is_due:
             return self
         self._endpoint.extend_timeout(FIRST_REQUEST_TIMEOUT_S + 2 * REQUEST_TIMEOUT_S)
         with suppress(TimeoutError):
@@ -402,8 +399,7 @@ class EtcdMember:
             self.is_partial = False
             return status
         finally:
-            task.cancel()
-            await asyncio.gather(task, return_exceptions=True)
+            await cancel_and_wait(task)
 
     async def _wait_for_token(self, task: asyncio.Task[bytes]) -> None:
         """Wait for the pending status request to a member that is running and has a leader.
@@ -420,9 +416,7 @@ class EtcdMember:
 
     async def close(self) -> None:
         task, self.read_task = self.read_task, None
-        if task is not None:
-            task.cancel()
-            await asyncio.wait([task])
+        await cancel_and_wait(task)
 
     async def try_read(self) -> None:
         """Make one linearizable read and record how long it takes."""
@@ -449,7 +443,7 @@ class EtcdMember:
                 self._reads_at = asyncio.get_running_loop().time() + READ_RETRY_S
         self.read_task = None
 
-    def slowness(self, at: int) -> tuple[int, int]:
+    def slowness(self, at: int) -> SlowPeriodAndMaxLatencyUs:
         """Return two durations in microseconds: the time since reads became slow, and the latency
         of the slowest read.
         """

@@ -19,7 +19,7 @@ _HTTP2_PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0"
 _SETTINGS_HEADER: Final = b"\4\0\0\0\0\0"
 """The type, flags and stream of the frame with which every HTTP/2 server starts."""
 _MEMBERS_REQUEST: Final = b"GET /members HTTP/1.0\r\n\r\n"
-_FAILURES: Final = (OSError, EOFError, ValueError, asyncio.LimitOverrunError)
+_FAILURES: Final = (OSError, EOFError, ValueError, OverflowError, asyncio.LimitOverrunError)
 
 
 @asynccontextmanager
@@ -38,7 +38,7 @@ async def _open_request_stream(
 
 async def speaks_http2(address: Address, tls: ssl.SSLContext | None) -> bool:
     """Return whether a port accepts HTTP/2, the transport of gRPC."""
-    with suppress(*_FAILURES, OverflowError):
+    with suppress(*_FAILURES):
         async with _open_request_stream(address, tls, _HTTP2_PREFACE) as reader:
             return (await reader.readexactly(9)).endswith(_SETTINGS_HEADER)
     return False
@@ -49,7 +49,7 @@ async def fetch_cluster_id(peer_address: Address, tls: ssl.SSLContext | None) ->
 
     The peer port responds even before the member has joined a cluster. The client port does not.
     """
-    with suppress(*_FAILURES, OverflowError):
+    with suppress(*_FAILURES):
         async with _open_request_stream(peer_address, tls, _MEMBERS_REQUEST) as reader:
             return await _read_cluster_id(reader)
     return 0
@@ -61,7 +61,7 @@ async def fetch_members(
     """Return the member list from a peer port. The list is empty if it is not available, or if the
     port belongs to another cluster.
     """
-    with suppress(*_FAILURES, OverflowError):
+    with suppress(*_FAILURES):
         async with _open_request_stream(peer_address, tls, _MEMBERS_REQUEST) as reader:
             if await _read_cluster_id(reader) == cluster_id:
                 return parse_peer_members(await reader.readline())

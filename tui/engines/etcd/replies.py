@@ -12,6 +12,9 @@ from msgspec.json import Decoder
 _Answer = TypeVar("_Answer")
 
 
+MemberId = int
+
+
 class Header(Struct):
     cluster_id: int = 0
     member_id: int = 0
@@ -142,30 +145,20 @@ class MemberMetrics(NamedTuple):
     version: str = ""
 
 
+COMPACTED_FIGURE: Final = "etcd_debugging_mvcc_compact_revision"
+REVISION_FIGURE: Final = "etcd_debugging_mvcc_current_revision"
+KEYS_FIGURE: Final = "etcd_debugging_mvcc_keys_total"
+SYNC_COUNT_FIGURE: Final = "etcd_disk_wal_fsync_duration_seconds_count"
+SYNC_SECONDS_FIGURE: Final = "etcd_disk_wal_fsync_duration_seconds_sum"
+_PEERS: Final = "etcd_network_active_peers"
+QUOTA_FIGURE: Final = "etcd_server_quota_backend_bytes"
+CALLS_FIGURE: Final = "grpc_server_handled_total"
+MEMORY_FIGURE: Final = "process_resident_memory_bytes"
+STARTED_FIGURE: Final = "process_start_time_seconds"
 READ: Final = (
-    "etcd_debugging_mvcc_compact_revision",
-    "etcd_debugging_mvcc_current_revision",
-    "etcd_debugging_mvcc_keys_total",
-    "etcd_disk_wal_fsync_duration_seconds_count",
-    "etcd_disk_wal_fsync_duration_seconds_sum",
-    "etcd_network_active_peers",
-    "etcd_server_quota_backend_bytes",
-    "grpc_server_handled_total",
-    "process_resident_memory_bytes",
-    "process_start_time_seconds",
+    *(COMPACTED_FIGURE, REVISION_FIGURE, KEYS_FIGURE, SYNC_COUNT_FIGURE, SYNC_SECONDS_FIGURE),
+    *(_PEERS, QUOTA_FIGURE, CALLS_FIGURE, MEMORY_FIGURE, STARTED_FIGURE),
 )
-(
-    COMPACTED_FIGURE,
-    REVISION_FIGURE,
-    KEYS_FIGURE,
-    SYNC_COUNT_FIGURE,
-    SYNC_SECONDS_FIGURE,
-    _PEERS,
-    QUOTA_FIGURE,
-    CALLS_FIGURE,
-    MEMORY_FIGURE,
-    STARTED_FIGURE,
-) = READ
 HAS_LEADER_FIGURE: Final = "etcd_server_has_leader"
 IS_LEARNER_FIGURE: Final = "etcd_server_is_learner"
 WAL_FSYNC: Final = "etcd_disk_wal_fsync_duration_seconds"
@@ -204,10 +197,8 @@ def parse_metrics(text: str) -> MemberMetrics:
                 member_id = int(sample.labels.get("server_id", ""), 16)
             elif sample.name == "etcd_server_version":
                 version = sample.labels.get("server_version", "")
-            if (
-                sample.name != CALLS_FIGURE
-                or sample.labels.get("grpc_service") == "etcdserverpb.KV"
-            ):
+            is_key_request = sample.labels.get("grpc_service") == "etcdserverpb.KV"
+            if sample.name != CALLS_FIGURE or is_key_request:
                 figures[sample.name] = figures.get(sample.name, 0.0) + sample.value
     if not figures:
         return MemberMetrics()

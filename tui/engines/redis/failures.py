@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import ssl
-from collections.abc import Mapping
 from typing import Final, Literal
 
 from cluster.input_limits import InputLimitError
 from cluster.values.members import Address
 from tui.engines.errors import PollError, PollErrorKind, classify_errno, describe_os_error
 from tui.engines.redis.connection import ErrorReply
-from tui.engines.redis.replies import number
+from tui.engines.redis.replies import InfoFields, number
 from tui.engines.redis.slots import Outage, format_host_port
 from tui.view.format import counted
 
@@ -141,9 +140,7 @@ def classify_error_reply(error: Exception) -> RedisErrorCode | None:
     return next(matches, None)
 
 
-def not_a_cluster_error(
-    address: Address, reply: ErrorReply, info: Mapping[str, str]
-) -> RedisError | None:
+def not_a_cluster_error(address: Address, reply: ErrorReply, info: InfoFields) -> RedisError | None:
     """Build the error for a server that rejected `CLUSTER NODES`, using its `INFO` fields to
     identify the type of server.
 
@@ -166,13 +163,9 @@ def not_a_cluster_error(
         subcode = "cluster-command-rejected"
         role = f"rejects CLUSTER NODES ({str(reply)[:60].strip()}), so it might be a proxy"
     elif info.get("role") in ("slave", "replica", "active-replica"):
-        master = format_host_port(
-            info.get("master_host", "?")[:255], number(info.get("master_port", ""))
-        )
-        subcode, role = (
-            "replication-replica",
-            f"is a {product} replica of {master} without cluster mode",
-        )
+        host, port = info.get("master_host", "?")[:255], number(info.get("master_port", ""))
+        subcode = "replication-replica"
+        role = f"is a {product} replica of {format_host_port(host, port)} without cluster mode"
     elif replicas := number(info.get("connected_slaves", "")):
         subcode = "replication-master"
         role = f"is a {product} master with {counted(replicas, 'replica')} and no cluster mode"

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 import asyncio
 from binascii import crc_hqx
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable
 from itertools import count
 from math import inf
 from typing import Final
 
 from tui.engines.redis.connection import Command, ErrorReply
-from tui.engines.redis.replies import PAUSE_PROBE, SLOTS, WRITE_PAUSE, NodesLine, number
+from tui.engines.redis.replies import PAUSE_PROBE, SLOTS, WRITE_PAUSE, InfoFields, NodesLine, number
 
 KEY_PREFIX: Final = "masterless-pause-probe:"
 REPLY_WAIT_S: Final = 0.1
@@ -45,7 +45,7 @@ class WritePauseProbe:
         """The value of the pause counter before the last probe that wasn't blocked."""
         self._is_denied = False
 
-    async def check(self, info: Mapping[str, str], own: NodesLine, now: float) -> dict[str, str]:
+    async def check(self, info: InfoFields, own: NodesLine, now: float) -> dict[str, str]:
         """Probe the master if necessary, and return the fields to add to its `INFO`."""
         # Versions before 7 count all subcommands of CLIENT together.
         is_exact = "cmdstat_client|pause" in info
@@ -53,8 +53,9 @@ class WritePauseProbe:
         if "paused_actions" in info or not counter or not own.slots:
             self.close()
             return {}
+        blocked = {**WRITE_PAUSE, PAUSE_PROBE: "blocked"}
         if self._task is not None and not self._task.done():
-            return _blocked() if number(info.get("blocked_clients", "")) else {}
+            return blocked if number(info.get("blocked_clients", "")) else {}
         if self._is_denied:
             return {PAUSE_PROBE: "denied"} if is_exact else {}
         if counter == self._cleared or now - self._sent_at < RETRY_S:
@@ -64,7 +65,7 @@ class WritePauseProbe:
         _, pending = await asyncio.wait([self._task], timeout=REPLY_WAIT_S)
         if self._is_denied and is_exact:
             return {PAUSE_PROBE: "denied"}
-        return _blocked() if pending else {}
+        return blocked if pending else {}
 
     async def _probe(self, key: str, counter: str, *, is_exact: bool) -> None:
         try:
@@ -82,7 +83,3 @@ class WritePauseProbe:
         if self._task is not None:
             self._task.cancel()
         self._task, self._sent_at, self._cleared, self._is_denied = None, -inf, "", False
-
-
-def _blocked() -> dict[str, str]:
-    return {**WRITE_PAUSE, PAUSE_PROBE: "blocked"}

@@ -10,17 +10,21 @@ import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.client.connections import open_streams, reaches_announced_addresses
 from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import Address, MemberState, NodeId
+from tui.engines.addresses import format_address
 from tui.engines.checks import unreachable_members_finding
 from tui.engines.errors import PollError
 from tui.engines.poller import Endpoint
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.failures import OUTAGES, RedisError
+from tui.engines.redis.health.advice import refusal_finding
 from tui.engines.redis.replies import NodesLine, number
 from tui.engines.redis.slots import Outage
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 HEARD_S: Final = 3.0
 """A node that refuses connections counts as down once no peer has heard from it for this many
@@ -93,13 +97,8 @@ class ReachabilityChecker:
         if not failed:
             self._first_failures.clear()
             return Diagnosis()
-        latest: dict[str, NodesLine] = {}
-        for line in (line for server in servers for line in server.lines):
-            if (
-                line.state is MemberState.ALIVE
-                and line.last_pong_us >= latest.get(line.id, line).last_pong_us
-            ):
-                latest[line.id] = line
+        alive = (line for s in servers for line in s.lines if line.state is MemberState.ALIVE)
+        latest = {line.id: line for line in sorted(alive, key=lambda line: line.last_pong_us)}
         is_translated = any(_is_unannounced_address(s.address, s.own_line) for s in servers)
         findings: list[Finding] = []
         errors: dict[NodeId, PollError] = {}
@@ -182,17 +181,10 @@ def check_passwords(
             rejecting.append(name)
     step = "give all nodes the same requirepass and masterauth"
     if rejecting and protected:
-        impact = (
-            f"{joined(sorted(rejecting))} {'rejects' if len(rejecting) == 1 else 'reject'} "
-            "clients with this password"
-        )
-        cause = "the other nodes accept it"
         nodes = tuple(sorted(rejecting))
-        return (
-            Finding(
-                "queries-refused", impact, cause, nodes, next_step=step, subcode="password-differs"
-            ),
-        )
+        impact = f"{with_verb(nodes, 'rejects', 'reject')} clients with this password"
+        finding = refusal_finding("password-differs", "the other nodes accept it", next_step=step)
+        return (replace(finding, impact=impact, nodes=nodes),)
     if not (unprotected and protected):
         return ()
     minority = sorted(unprotected if len(unprotected) < len(protected) else protected)
@@ -202,16 +194,11 @@ def check_passwords(
     subcode = "password-required"
     if minority[0] in unprotected:
         impact = f"Clients with a password are rejected by {joined(minority)}"
-        short, others = (
-            f"{'it has' if one else 'they have'} none",
-            "but the other nodes require one",
-        )
+        short = f"{'it has' if one else 'they have'} none"
+        others = "but the other nodes require one"
         subcode = "password-not-set"
-    finding = Finding(
-        "queries-refused", impact, f"{short}, {others}", tuple(minority),
-        next_step=step, short_cause=short, subcode=subcode,
-    )  # fmt: skip
-    return (finding,)
+    finding = refusal_finding(subcode, f"{short}, {others}", short, step)
+    return (replace(finding, impact=impact, nodes=tuple(minority)),)
 
 
 def announced_addresses(line: NodesLine, *, by_name: bool) -> tuple[Address, ...]:
@@ -223,10 +210,8 @@ def announced_addresses(line: NodesLine, *, by_name: bool) -> tuple[Address, ...
     if line.host == line.ip and ":" not in line.ip:
         return (Address(f"{line.ip}:{line.port}"),)
     hosts = [line.host, line.ip] if by_name else [line.ip, line.host]
-    bracketed = [
-        f"[{host}]" if ":" in host else host for host in dict.fromkeys(filter(None, hosts))
-    ]
-    return tuple(Address(f"{host}:{line.port}") for host in bracketed or [""])
+    distinct = dict.fromkeys(filter(None, hosts)) or [""]
+    return tuple(format_address(host, line.port) for host in distinct)
 
 
 def _is_unannounced_address(address: Address, line: NodesLine) -> bool:
@@ -259,9 +244,7 @@ async def _refuses(address: Address) -> bool:
     try:
         async with asyncio.timeout(PROBE_TIMEOUT_S):
             _, writer = await open_streams(host, int(port))
-    except ConnectionRefusedError:
-        return True
-    except OSError:
-        return False
+    except OSError as error:
+        return isinstance(error, ConnectionRefusedError)
     writer.close()
     return False

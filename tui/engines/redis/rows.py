@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Final
 
 from cluster.values.members import NOBODY, MemberState, NodeId
 from cluster.values.snapshot import FollowedMaster, RingTable
-from tui.engines.poll import PolledNode, PolledState
+from tui.engines.poll import DetailRow, PolledNode, PolledState
 from tui.engines.redis.client import RedisServer
 from tui.engines.redis.health.replicas import is_link_down
 from tui.engines.redis.reachability import announced_addresses
 from tui.engines.redis.replies import (
     BACKLOG,
+    InfoFields,
     NodeNameAssigner,
     NodesLine,
     ReplicationOffset,
@@ -30,7 +31,7 @@ TABLES_MAX: Final = 8
 """Number of different slot tables that are cached."""
 
 
-def product_of(info: Mapping[str, str]) -> str:
+def product_of(info: InfoFields) -> str:
     """Return "redis" or "valkey"."""
     return "valkey" if "valkey_version" in info else "redis"
 
@@ -104,15 +105,12 @@ class PolledNodeBuilder:
         )
 
     def _member_states(self, server: RedisServer) -> dict[NodeId, PolledState]:
-        return self.removed | {
-            self.names.by_id[line.id]: PolledState(
-                line.state,
-                server.address
-                if line.id == server.id
-                else announced_addresses(line, by_name=True)[0],
-            )
-            for line in server.lines
-        }
+        states = dict(self.removed)
+        for line in server.lines:
+            is_own = line.id == server.id
+            address = server.address if is_own else announced_addresses(line, by_name=True)[0]
+            states[self.names.by_id[line.id]] = PolledState(line.state, address)
+        return states
 
     def _ring_table(self, server: RedisServer) -> RingTable:
         # Each node lists the members in a different order.
@@ -126,15 +124,13 @@ class PolledNodeBuilder:
             self._tables[key] = build_ring_table(server.lines, self.names.by_id, self.last_masters)
         return self._tables[key]
 
-    def _detail_rows(self, server: RedisServer, own: NodesLine) -> list[tuple[str, str]]:
+    def _detail_rows(self, server: RedisServer, own: NodesLine) -> list[DetailRow]:
         """Return the Redis-specific rows of a node's details."""
         names, info, rates = self.names.by_id, server.info, server.rates
         slot_count = sum(last - first + 1 for first, last in own.slots)
-        role = (
-            "copying from" if server.syncing else "replica of",
-            names.get(own.master, own.master[:8]),
-        )
-        details = [("master of", counted(slot_count, "slot"))] if not own.master else [role]
+        role = "copying from" if server.syncing else "replica of"
+        master = names.get(own.master, own.master[:8])
+        details = [(role, master) if own.master else ("master of", counted(slot_count, "slot"))]
         for direction, peer, _ in own.moving:
             slots = ranges_of(
                 slot for slot, to, other in own.open if (to, other) == (direction, peer)
@@ -149,8 +145,6 @@ class PolledNodeBuilder:
         ids = (own.id, own.master, *(line.id for line in shard))
         offsets = {id_: self._replication_offset_of(id_, server) for id_ in ids}
         lag_rows = replication_rows(own, shard, offsets, names, backlog)
-        # For a master, these rows are warnings, so they come first.
-        details = details if own.master else [*lag_rows, *details]
         if "commands" in rates:
             details.append(("commands", f"{rates['commands']:,.0f}/s"))
         if "used_memory" in info:
@@ -159,11 +153,9 @@ class PolledNodeBuilder:
             details.append(("zone", info["availability_zone"]))
         if "messages" in rates:
             details.append(("bus messages", f"{rates['messages']:,.0f}/s"))
-        return [
-            *details,
-            *(lag_rows if own.master else []),
-            *bus_queue_rows(server.bus_queues, names),
-        ]
+        # For a master, the rows about lag are warnings, so they come first.
+        rows = details + lag_rows if own.master else lag_rows + details
+        return rows + bus_queue_rows(server.bus_queues, names)
 
     def _replication_offset_of(self, id_: str, observer: RedisServer) -> ReplicationOffset | None:
         """Return the replication offset of a node.

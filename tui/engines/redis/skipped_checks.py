@@ -9,7 +9,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.redis.client import RedisServer
-from tui.engines.redis.replies import PAUSE_PROBE, number
+from tui.engines.redis.replies import PAUSE_PROBE, InfoFields, number
 
 _FROM_INFO: Final = "writes, keys and replication"
 _UNREAD_REASONS: Final = {
@@ -23,7 +23,7 @@ _MAJOR_VERSIONS: Final[dict[str, tuple[int, ...]]] = {
 """The known versions of each product. The other products also report a Redis version."""
 
 
-def _unknown_version(info: Mapping[str, str]) -> str:
+def _unknown_version(info: InfoFields) -> str:
     """Return the reason why a server's version isn't known, or an empty string if it is."""
     for product, majors in _MAJOR_VERSIONS.items():
         if version := info.get(f"{product}_version"):

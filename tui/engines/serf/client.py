@@ -170,28 +170,19 @@ class SerfAgent:
         self._writer = writer
         self._protocol = SerfProtocol()
         self._read_task = asyncio.create_task(self._read_loop(reader), name=f"serf {self.address}")
-        await self._send_command("handshake", {"Version": 1})
+        await self._request("handshake", {"Version": 1})
         if self._key:
-            await self._send_command("auth", {"AuthKey": self._key})
+            await self._request("auth", {"AuthKey": self._key})
         # An agent that requires a key would read a rejected command's body as the next command, so
         # first send a command without a body.
         else:
             await self._request("stats")
         self._replay_until = asyncio.get_running_loop().time() + OLD_LINES_S
         self._monitor_seq = self._seq + 1
-        await self._send_command("monitor", {"LogLevel": "DEBUG"})
-
-    async def _send_command(self, command: str, body: dict[str, object]) -> None:
-        """Send a command whose response has no body, and wait for the acknowledgement."""
-        await self._send(command, body, has_body=False)
+        await self._request("monitor", {"LogLevel": "DEBUG"})
 
     async def _request(self, command: str, body: dict[str, object] | None = None) -> object:
-        """Send a command and return the body of its response."""
-        return await self._send(command, body, has_body=True)
-
-    async def _send(
-        self, command: str, body: dict[str, object] | None, *, has_body: bool
-    ) -> object:
+        """Send a command, and return the body of its response, or None if it has no body."""
         assert command in ALLOWED, f"{command} is not on the allow list of read-only commands"
         writer = self._writer
         if writer is None or len(self._pending) >= WAITING_MAX:
@@ -199,6 +190,7 @@ class SerfAgent:
         self._seq += 1
         future: asyncio.Future[object] = asyncio.get_running_loop().create_future()
         self._pending[self._seq] = future
+        has_body = command in ("members", "stats", "get-coordinate")
         self._protocol.expect(self._seq, has_body=has_body, streams=command == "monitor")
         packed = encode({"Command": command, "Seq": self._seq})
         writer.write(packed + (encode(body) if body is not None else b""))

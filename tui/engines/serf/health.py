@@ -12,9 +12,10 @@ from cluster.values.findings import OUT_OF_REACH, Finding
 from cluster.values.members import NOBODY, Address, MemberState, NodeId
 from tui.engines.errors import UNRESPONSIVE, PollError
 from tui.engines.findings import connected_components
+from tui.engines.grouping import group_pairs
 from tui.engines.poll import PolledNode, PolledState
 from tui.engines.serf.client import SerfAgent, SerfError, SerfRefusedError, host_of, port_of
-from tui.view.format import joined
+from tui.view.format import capitalized, joined, with_verb
 
 FAILURES_BEFORE_SILENT: Final = 2
 """Number of consecutive failed polls after which an agent is reported as unresponsive. A refused
@@ -45,6 +46,9 @@ class FailedAgent(NamedTuple):
         return is_silent and self.failures < FAILURES_BEFORE_SILENT
 
 
+AgentsAndCandidates = tuple[list[FailedAgent], frozenset[NodeId]]
+
+
 def diagnose_silent_agents(
     failed_agents: list[FailedAgent], rows: Mapping[NodeId, PolledNode]
 ) -> tuple[dict[Address, NodeId], tuple[Finding, ...]]:
@@ -60,63 +64,45 @@ def diagnose_silent_agents(
     unpolled = _unpolled_members(rows)
     up = {name for name, opinion in unpolled.items() if opinion.state is MemberState.ALIVE}
     names, unmatched = _match_agents_to_members(failed_agents, rows, unpolled)
-    findings: list[Finding] = []
-    for agent in failed_agents:
-        name = names.get(agent.address, NOBODY)
-        if agent.rejects_requests:
-            nodes = (name,) if name else ()
-            subcode = "key-rejected" if agent.error.kind == "auth" else "request-rejected"
-            findings.append(
-                Finding(OUT_OF_REACH, agent.error.detail, "", nodes, alarm=False, subcode=subcode)
-            )
-        elif name not in up or agent.may_be_slow:
-            continue
-        elif agent.error.kind == "timeout":
-            short = "its agent is paused or hung"
-            cause = f"{short}; peers report it as alive"
-            findings.append(
-                Finding(
-                    "member-away",
-                    f"{name} {UNRESPONSIVE}",
-                    cause,
-                    (name,),
-                    short_cause=short,
-                    subcode="agent-stuck",
-                )
-            )
-        elif agent.error.kind != "refused":
-            findings.append(
-                Finding(
-                    "member-away",
-                    f"{name} is unreachable",
-                    agent.error.detail,
-                    (name,),
-                    short_cause=agent.error.short if isinstance(agent.error, SerfError) else "",
-                    subcode="agent-unreachable",
-                )
-            )
+    findings = [
+        finding
+        for agent in failed_agents
+        if (finding := _failed_agent_finding(agent, names.get(agent.address, NOBODY), up))
+    ]
     for agents, members in unmatched:
-        findings += [
-            _unidentified_agent_finding(agent, members) for agent in agents if not agent.may_be_slow
-        ]
+        findings += [_unidentified_agent_finding(a, members) for a in agents if not a.may_be_slow]
     return names, tuple(findings)
+
+
+def _failed_agent_finding(agent: FailedAgent, name: NodeId, alive: set[NodeId]) -> Finding | None:
+    error, nodes = agent.error, (name,) if name else ()
+    if agent.rejects_requests:
+        subcode = "key-rejected" if error.kind == "auth" else "request-rejected"
+        return Finding(OUT_OF_REACH, error.detail, "", nodes, alarm=False, subcode=subcode)
+    if name not in alive or agent.may_be_slow or error.kind == "refused":
+        return None
+    if error.kind == "timeout":
+        impact = f"{name} {UNRESPONSIVE}"
+        short = "its agent is paused or hung"
+        cause, subcode = f"{short}; peers report it as alive", "agent-stuck"
+    else:
+        impact = f"{name} is unreachable"
+        short = error.short if isinstance(error, SerfError) else ""
+        cause, subcode = error.detail, "agent-unreachable"
+    return Finding("member-away", impact, cause, nodes, short_cause=short, subcode=subcode)
 
 
 def _unidentified_agent_finding(agent: FailedAgent, candidates: frozenset[NodeId]) -> Finding:
     """Build a finding for an agent that can't be polled and whose name is unknown. `candidates`
     contains the members that the agent might be, if any.
     """
-    impact = f"{agent.error.detail[0].upper()}{agent.error.detail[1:]}"
+    impact = capitalized(agent.error.detail)
     if candidates:
         cause = f"it might be {' or '.join(sorted(candidates))}"
         return Finding("member-away", impact, cause, subcode="agent-ambiguous")
-    start = "start it"
+    step = "start it, or correct the address"
     return Finding(
-        "member-away",
-        impact,
-        next_step=f"{start}, or correct the address",
-        short_step=start,
-        subcode="agent-unknown",
+        "member-away", impact, next_step=step, short_step="start it", subcode="agent-unknown"
     )
 
 
@@ -124,15 +110,10 @@ def find_duplicate_names(agents: Iterable[SerfAgent]) -> Iterator[Finding]:
     """Yield a finding for each name that agents at different addresses share. Their peers know only
     one of those agents.
     """
-    addresses_by_name: dict[NodeId, set[Address]] = {}
-    for agent in agents:
-        if agent.gossip_address:
-            addresses_by_name.setdefault(agent.name, set()).add(agent.gossip_address)
-    for name, addresses in sorted(addresses_by_name.items()):
+    pairs = {(agent.name, agent.gossip_address) for agent in agents if agent.gossip_address}
+    for name, addresses in group_pairs(sorted(pairs)).items():
         if len(addresses) > 1:
-            impact = (
-                f"{len(addresses)} agents are named {name}, at {' and '.join(sorted(addresses))}"
-            )
+            impact = f"{len(addresses)} agents are named {name}, at {' and '.join(addresses)}"
             rename = "restart one with a different -node"
             yield Finding(
                 "member-away",
@@ -154,11 +135,8 @@ def find_unjoined_agents(
     """
 
     def are_joined(x: NodeId, y: NodeId) -> bool:
-        forward, backward = rows[x].opinions.get(y), rows[y].opinions.get(x)
-        alive = any(
-            opinion and opinion.state is MemberState.ALIVE for opinion in (forward, backward)
-        )
-        return alive or (forward is not None and backward is not None)
+        opinions = [o for o in (rows[x].opinions.get(y), rows[y].opinions.get(x)) if o is not None]
+        return len(opinions) == 2 or any(o.state is MemberState.ALIVE for o in opinions)
 
     largest, *rest = sorted(
         connected_components(rows, are_joined),
@@ -180,12 +158,9 @@ def find_unjoined_agents(
         # The two groups can't decode each other's messages.
         if (part[0] in encrypted) != (largest[0] in encrypted):
             encrypting = largest if largest[0] in encrypted else part
-            uses = "uses" if len(encrypting) == 1 else "use"
             key = "with the same key" if encrypting is largest else "without encryption"
-            cause, step = (
-                f"only {joined(encrypting)} {uses} -encrypt",
-                f"restart {joined(part)} {key}",
-            )
+            cause = f"only {with_verb(encrypting, 'uses', 'use')} -encrypt"
+            step = f"restart {joined(part)} {key}"
             subcode = "encryption-missing" if encrypting is largest else "encryption-unexpected"
         yield Finding(
             "links-missing",
@@ -212,22 +187,16 @@ def _unpolled_members(rows: Mapping[NodeId, PolledNode]) -> dict[NodeId, PolledS
                 used_addresses.add(opinion.address)
             elif name not in states or opinion.state is not MemberState.ALIVE:
                 states[name] = opinion
-    alive = {
-        name: opinion for name, opinion in states.items() if opinion.state is MemberState.ALIVE
-    }
-    used_addresses.update(opinion.address for opinion in alive.values())
-    return {
-        n: opinion
-        for n, opinion in states.items()
-        if n in alive or opinion.address not in used_addresses
-    }
+    alive = {name for name, opinion in states.items() if opinion.state is MemberState.ALIVE}
+    used_addresses.update(states[name].address for name in alive)
+    return {n: s for n, s in states.items() if n in alive or s.address not in used_addresses}
 
 
 def _match_agents_to_members(
     failed_agents: list[FailedAgent],
     rows: Mapping[NodeId, PolledNode],
     unpolled: Mapping[NodeId, PolledState],
-) -> tuple[dict[Address, NodeId], list[tuple[list[FailedAgent], frozenset[NodeId]]]]:
+) -> tuple[dict[Address, NodeId], list[AgentsAndCandidates]]:
     """Work out which cluster member each unreachable agent is.
 
     Return the member name for each matched address. Also return the unmatched agents, with the live
@@ -246,27 +215,18 @@ def _match_agents_to_members(
     }
 
     def members_on_host(agent: FailedAgent) -> frozenset[NodeId]:
-        known = {*names.values()}
-        return frozenset(
-            n
-            for n, opinion in unpolled.items()
-            if n not in known and host_of(opinion.address) in agent.hosts
-        )
+        unnamed = unpolled.keys() - names.values()
+        return frozenset(n for n in unnamed if host_of(unpolled[n].address) in agent.hosts)
 
     for agent in failed_agents:
         if agent.address not in names:
-            port = port_of(agent.address)
+            ports = {port_of(agent.address) - offset for offset in port_offsets}
             candidates = [
-                n
-                for n in members_on_host(agent)
-                if port - port_of(unpolled[n].address) in port_offsets
+                n for n in members_on_host(agent) if port_of(unpolled[n].address) in ports
             ]
             if len(candidates) == 1:
                 names[agent.address] = candidates[0]
-    groups: dict[frozenset[NodeId], list[FailedAgent]] = {}
-    for agent in failed_agents:
-        if agent.address not in names:
-            groups.setdefault(members_on_host(agent), []).append(agent)
+    groups = group_pairs((members_on_host(a), a) for a in failed_agents if a.address not in names)
     unmatched: list[tuple[list[FailedAgent], frozenset[NodeId]]] = []
     for members, agents in groups.items():
         up = sorted(n for n in members if unpolled[n].state is MemberState.ALIVE)

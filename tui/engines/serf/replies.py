@@ -11,7 +11,6 @@ heights and adjustments of Serf's `coordinate` package.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
 from importlib import import_module
 from ipaddress import IPv6Address, ip_address
 from math import dist, isfinite
@@ -21,6 +20,7 @@ from msgspec import Struct, ValidationError, convert
 
 from cluster.facts import ProbeMissed, SuspicionConfirmed, SuspicionRaised, SuspicionRefuted
 from cluster.values.members import Address, MemberState, NodeId
+from tui.engines.addresses import format_address
 from tui.engines.poll import LoggedFact, PolledNode, PolledState
 
 DIMENSIONS_MAX: Final = 32
@@ -189,16 +189,12 @@ class SerfProtocol:
         """Consume received bytes, and return the responses that are now complete. Raises
         SerfProtocolError on invalid data.
         """
-        responses: list[SerfAnswer] = []
         try:
             self._unpacker.feed(data)
-            for raw in cast("Iterable[object]", self._unpacker):
-                response = self._assemble_response(decode_strings(raw))
-                if response is not None:
-                    responses.append(response)
+            responses = [self._assemble_response(decode_strings(raw)) for raw in self._unpacker]
         except (ValueError, MSGPACK.UnpackException):
             raise SerfProtocolError from None
-        return responses
+        return [response for response in responses if response is not None]
 
     def _assemble_response(self, value: object) -> SerfAnswer | None:
         header = self._header
@@ -243,17 +239,16 @@ def parse_log_fact(line: str, observer: NodeId, at: int) -> LoggedFact | None:
     comes from log text.
     """
     if matched := _SUSPECT.search(line):
-        raised = SuspicionRaised(printable_name(matched[1]), 1, 0, observer, "silent", 0)
-        return LoggedFact(at, observer, raised, "inferred")
-    if matched := _CONFIRMED.search(line):
-        confirmed = SuspicionConfirmed(printable_name(matched[1]), observer, int(matched[2]), 0)
-        return LoggedFact(at, observer, confirmed, "inferred")
-    if matched := _MISSED.search(line):
-        return LoggedFact(at, observer, ProbeMissed(printable_name(matched[1]), 0, ()), "inferred")
-    if matched := _REFUTED.search(line):
-        refuted = SuspicionRefuted(0, MemberState.SUSPECT, printable_name(matched[1]))
-        return LoggedFact(at, observer, refuted, "inferred")
-    return None
+        payload = SuspicionRaised(printable_name(matched[1]), 1, 0, observer, "silent", 0)
+    elif matched := _CONFIRMED.search(line):
+        payload = SuspicionConfirmed(printable_name(matched[1]), observer, int(matched[2]), 0)
+    elif matched := _MISSED.search(line):
+        payload = ProbeMissed(printable_name(matched[1]), 0, ())
+    elif matched := _REFUTED.search(line):
+        payload = SuspicionRefuted(0, MemberState.SUSPECT, printable_name(matched[1]))
+    else:
+        return None
+    return LoggedFact(at, observer, payload, "inferred")
 
 
 def build_polled_node(
@@ -304,6 +299,4 @@ def _member_address(member: SerfMember) -> Address:
         return Address("")
     ip = ip_address(raw)
     mapped = ip.ipv4_mapped if isinstance(ip, IPv6Address) else None
-    if isinstance(ip, IPv6Address) and mapped is None:
-        return Address(f"[{ip}]:{member.port}")
-    return Address(f"{mapped or ip}:{member.port}")
+    return format_address(str(mapped or ip), member.port)

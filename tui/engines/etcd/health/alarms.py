@@ -8,11 +8,14 @@ from typing import Final
 from cluster.values.findings import Finding
 from tui.engines.etcd.client import EtcdMember
 from tui.engines.etcd.health.poll_result import PollResult
+from tui.engines.etcd.replies import MemberId
 from tui.engines.findings import CandidateFinding
 from tui.view.format import joined, size
 
 NEARLY_FULL: Final = 0.95
 _COMPACT: Final = "compact (which discards history), defragment"
+SubcodeCauseAndAdvice = tuple[str, str, str]
+SubcodeAndAdvice = tuple[str, str]
 
 
 def check_alarms(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -60,8 +63,8 @@ def _quota_usage(member: EtcdMember) -> float:
 
 
 def _diagnose_no_space(
-    poll: PollResult, ids: Sequence[int], disarm_command: str
-) -> tuple[str, str, str]:
+    poll: PollResult, ids: Sequence[MemberId], disarm_command: str
+) -> SubcodeCauseAndAdvice:
     """Diagnose etcd's NOSPACE alarm, and return a reason code, the cause and the recommended
     action. The alarm stays active even after space is freed.
     """
@@ -72,18 +75,15 @@ def _diagnose_no_space(
         return "full", "a database is full", f"{_COMPACT}, {disarm_command}"
     name, usage = poll.names[fullest.id], size(fullest.status.db_size)
     if _quota_usage(fullest) < NEARLY_FULL:
-        return (
-            "alarm-still-set",
-            f"{name}'s database is below its quota again ({usage})",
-            f"run {disarm_command}",
-        )
+        cause = f"{name}'s database is below its quota again ({usage})"
+        return "alarm-still-set", cause, f"run {disarm_command}"
     remedy, step = _advise_freeing_space(fullest)
     # The alarm blocks writes until it is disarmed, whichever remedy frees the space.
     step += f", {disarm_command}" if remedy == "defragment" else f"; then run {disarm_command}"
     return f"full-{remedy}", f"{name}'s database is full ({usage})", step
 
 
-def _advise_freeing_space(member: EtcdMember) -> tuple[str, str]:
+def _advise_freeing_space(member: EtcdMember) -> SubcodeAndAdvice:
     """Recommend how to free space in a member's full database. Return a reason code and the text of
     the advice.
     """

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.engines.checks import lost_quorum_finding
+from tui.engines.errors import UNRESPONSIVE
 from tui.engines.etcd.client import SETTLES_US, SLOW_S
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
 from tui.engines.findings import CandidateFinding
@@ -84,16 +85,13 @@ def check_hung_members(poll: PollResult) -> Iterator[CandidateFinding]:
     names = poll.names_of(poll.hung)
     left = set(poll.voters) - poll.down - poll.hung
     one = len(names) == 1
-    cause = (
-        f"{joined(names)} {'accepts' if one else 'accept'} connections but "
-        f"{'does' if one else 'do'} not respond"
-    )
+    cause = with_verb(names, UNRESPONSIVE, "accept connections but do not respond")
     step = f"resume {'it' if one else 'them'} with kill -CONT"
     if len(left) >= poll.quorum_size and poll.leader not in poll.hung:
         rest = poll.names_of(poll.answers)
         impact = f"Requests to {joined(names)} hang"
         short = f"{'it is' if one else 'they are'} paused or hung"
-        cause = f"{short}; {joined(rest)} still {'responds' if len(rest) == 1 else 'respond'}"
+        cause = f"{short}; {with_verb(rest, 'still responds', 'still respond')}"
         due = f"{joined(names)} will respond again once resumed (kill -CONT) or restarted"
         finding = Finding(
             "member-away",

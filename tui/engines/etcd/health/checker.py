@@ -33,8 +33,8 @@ from tui.engines.etcd.health.membership import (
     check_unknown_addresses,
 )
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult, join_with_or
-from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
-from tui.view.format import duration, joined
+from tui.engines.findings import CandidateFinding, FindingTracker, IsUnsettled, mark_clients_served
+from tui.view.format import counted, duration, with_verb
 
 NEWS_US: Final = 15_000_000
 """How long a leader change is reported."""
@@ -54,14 +54,14 @@ class EtcdHealthChecker:
     """
 
     def __init__(self) -> None:
-        self._lasting = FindingTracker()
+        self._findings = FindingTracker()
         self._last_leader: tuple[int, int, int] = (0, 0, 0)
         """The last leader, its term, and the time at which it was last seen."""
         self._change: Finding | None = None
         self._committed: deque[tuple[int, int]] = deque(maxlen=64)
         """Recent (time, commit index) pairs of the leader."""
 
-    def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], bool]:
+    def check(self, poll: PollResult) -> tuple[tuple[Finding, ...], IsUnsettled]:
         """Run the health checks on one poll, and return the problems found and a flag. The flag is
         true if another problem is still too recent to report.
         """
@@ -73,7 +73,7 @@ class EtcdHealthChecker:
             _check_versions, check_learners,
         )  # fmt: skip
         candidates = [item for check in checks for item in check(poll)]
-        findings, unsettled = self._lasting.update(candidates, poll.at)
+        findings, unsettled = self._findings.update(candidates, poll.at)
         findings = mark_clients_served(
             findings, [item for item in candidates if item.min_duration_us < NEVER_US], RISKS
         )
@@ -85,7 +85,7 @@ class EtcdHealthChecker:
     @property
     def pending(self) -> tuple[Finding, ...]:
         """The problems that are too recent to report. A few slow reads don't count as a problem."""
-        return tuple(f for f in self._lasting.pending if f.subcode != "slow-reads")
+        return tuple(f for f in self._findings.pending if f.subcode != "slow-reads")
 
     def _track_leader(self, poll: PollResult) -> None:
         """Track the leader, and record each leader change with the time that it took."""
@@ -98,14 +98,9 @@ class EtcdHealthChecker:
             name = poll.names[leader]
             without = f"after at most {duration(poll.at - seen)} without one"
             impact = f"{name} is leader{' again' if old == leader else ''}, {without}"
+            subcode = "reelected" if old == leader else "new-leader"
             self._change = Finding(
-                "leader-changed",
-                impact,
-                "",
-                (name,),
-                poll.at,
-                alarm=False,
-                subcode="reelected" if old == leader else "new-leader",
+                "leader-changed", impact, "", (name,), poll.at, alarm=False, subcode=subcode
             )
         own = poll.answers.get(leader)
         last = seen if (old, leader in poll.hung) == (leader, True) else poll.at
@@ -139,7 +134,9 @@ class EtcdHealthChecker:
                 "no-spare", impact, poll.outage_text, names,
                 next_step=step, short_step=short_step, subcode="member-down",
             )  # fmt: skip
-            if poll.down <= poll.hung and not poll.partitioned:  # `check_hung` reports the cause.
+            if (
+                poll.down <= poll.hung and not poll.partitioned
+            ):  # `check_hung_members` reports the cause.
                 finding = replace(finding, cause="", subcode="member-hung")
             elif change := self._recent_leader_change(poll.at):
                 cause = f"{poll.outage_text}; {change.impact}"
@@ -168,11 +165,10 @@ class EtcdHealthChecker:
         }
         late = [id_ for id_, index in applied.items() if before and index < before[-1]]
         if late and poll.leader in applied:
-            names, shortfall = (
-                poll.names_of(late),
-                applied[poll.leader] - min(applied[id_] for id_ in late),
-            )
-            impact = f"{joined(names)} {'is' if len(late) == 1 else 'are'} {shortfall:,} entr{'y' if shortfall == 1 else 'ies'} behind"
+            names = poll.names_of(late)
+            shortfall = applied[poll.leader] - min(applied[id_] for id_ in late)
+            entries = counted(shortfall, "entry", "entries")
+            impact = f"{with_verb(names, 'is', 'are')} {entries} behind"
             cause = f"entries committed {duration(LATE_US)} ago are not applied there yet"
             finding = Finding("copies-missing", impact, cause, tuple(names), subcode="log-behind")
             yield CandidateFinding(finding, SETTLES_US)

@@ -11,7 +11,7 @@ from cluster.values.members import NodeId
 from tui.engines.etcd.client import SETTLES_US, EtcdMember
 from tui.engines.etcd.health.poll_result import ELECTION_US, PollResult
 from tui.engines.findings import CandidateFinding, unknown_address_finding
-from tui.view.format import joined
+from tui.view.format import joined, singular_or_plural, with_verb
 
 
 def check_rejected_members(poll: PollResult) -> Iterator[CandidateFinding]:
@@ -41,26 +41,22 @@ def check_cluster_ids(poll: PollResult) -> Iterator[CandidateFinding]:
     names = {m: _self_reported_name(m) for m in (*here, *outsiders)}
     if len({*names.values()}) < len(names):
         names = {m: NodeId(m.address) for m in names}
-    led = sorted(names[m] for m in outsiders if m.status.leader)
+    with_leader = sorted(names[m] for m in outsiders if m.status.leader)
     idle = sorted(names[m] for m in outsiders if not m.status.leader)
     rest = sorted(names[m] for m in here) or poll.names_of(poll.answers)
-    if led and here:
-        has = "has" if len(led) == 1 else "have"
-        impact = f"{joined(led)} {has} different data from {joined(rest)} (two clusters)"
+    if with_leader and here:
+        impact = f"{with_verb(with_leader, 'has', 'have')} different data from {joined(rest)} (two clusters)"
         finding = Finding(
-            "data-diverges", impact, "", (*led, *rest), short_step="back up both clusters",
+            "data-diverges", impact, "", (*with_leader, *rest), short_step="back up both clusters",
             next_step="back up both, keep one, and add the other's members to it",
             subcode="two-clusters",
         )  # fmt: skip
         # Some members might not know a newly added member yet.
         yield CandidateFinding(finding, 0 if poll.foreign else ELECTION_US)
     if idle:
-        verb = "rejects" if len(idle) == 1 else "reject"
-        impact = f"{joined(idle)} {verb} all writes and linearizable reads"
-        cause = (
-            f"{'it belongs' if len(idle) == 1 else 'they belong'} to a different cluster from "
-            f"{joined(rest)}"
-        )
+        impact = f"{with_verb(idle, 'rejects', 'reject')} all writes and linearizable reads"
+        subject = singular_or_plural(idle, "it belongs", "they belong")
+        cause = f"{subject} to a different cluster from {joined(rest)}"
         finding = Finding("queries-refused", impact, cause, (*idle, *rest), subcode="other-cluster")
         yield CandidateFinding(finding, ELECTION_US)
 
@@ -80,10 +76,8 @@ def check_unknown_addresses(poll: PollResult) -> Iterator[CandidateFinding]:
         (name,) = poll.names_of(poll.listed)
         short = f"{name} knows no other members"
         cause = f"{short}, so it is a single-member cluster"
-    yield CandidateFinding(
-        replace(unknown_address_finding("etcd member", poll.missing, cause), short_cause=short),
-        SETTLES_US,
-    )
+    finding = unknown_address_finding("etcd member", poll.missing, cause)
+    yield CandidateFinding(replace(finding, short_cause=short), SETTLES_US)
 
 
 def check_learners(poll: PollResult) -> Iterator[CandidateFinding]:

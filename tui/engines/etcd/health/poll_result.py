@@ -10,50 +10,52 @@ from cluster.values.evidence import Evidence, Requirement
 from cluster.values.members import NOBODY, Address, NodeId
 from tui.engines.checks import quorum_size
 from tui.engines.etcd.client import EtcdMember
-from tui.engines.etcd.replies import Member
+from tui.engines.etcd.replies import Member, MemberId
 from tui.view.format import joined, with_verb
 
 ELECTION_US: Final = 3_000_000
 """An election that takes longer than this is reported."""
+FullAndShortText = tuple[str, str]
+AdviceAndNodesToStart = tuple[str, tuple[NodeId, ...]]
 
 
 class PollResult(NamedTuple):
     """The results of one poll of all members."""
 
-    answers: Mapping[int, EtcdMember]
+    answers: Mapping[MemberId, EtcdMember]
     """The members that responded, by ID."""
-    listed: Mapping[int, Member]
-    names: Mapping[int, NodeId]
-    down: frozenset[int]
+    listed: Mapping[MemberId, Member]
+    names: Mapping[MemberId, NodeId]
+    down: frozenset[MemberId]
     """Members that don't respond and aren't connected to any member that does."""
     at: int
-    hung: frozenset[int] = frozenset()
+    hung: frozenset[MemberId] = frozenset()
     """Members that accept connections but don't respond, whether or not their peers have noticed.
     """
     foreign: tuple[EtcdMember, ...] = ()
     """Servers that respond but belong to another cluster."""
-    replaced: frozenset[int] = frozenset()
+    replaced: frozenset[MemberId] = frozenset()
     """Members whose address is now used by a server of another cluster."""
     missing: tuple[Address, ...] = ()
     """Specified addresses at which no server responds and no member is known."""
-    waiting: frozenset[int] = frozenset()
+    waiting: frozenset[MemberId] = frozenset()
     """The hung members that have started and are waiting for a quorum. Their peers are connected to
     them.
     """
-    mismatched: frozenset[int] = frozenset()
+    mismatched: frozenset[MemberId] = frozenset()
     """The replaced members that serve no clients, because they were started with a different
     cluster ID and can't find a quorum.
     """
-    blocked: frozenset[int] = frozenset()
+    blocked: frozenset[MemberId] = frozenset()
     """Members that are running and have a leader, but don't complete authenticated requests."""
     etcdctl: str = "etcdctl"
     """The command that reaches this cluster, for use in advice."""
 
-    def names_of(self, ids: Iterable[int]) -> list[NodeId]:
+    def names_of(self, ids: Iterable[MemberId]) -> list[NodeId]:
         return sorted(self.names[id_] for id_ in ids)
 
     @property
-    def voters(self) -> list[int]:
+    def voters(self) -> list[MemberId]:
         return [id_ for id_, member in self.listed.items() if not member.learner]
 
     @property
@@ -61,7 +63,7 @@ class PollResult(NamedTuple):
         return quorum_size(len(self.voters))
 
     @property
-    def partitioned(self) -> frozenset[int]:
+    def partitioned(self) -> frozenset[MemberId]:
         """Members that respond but know no leader, although other members follow one."""
         responding = self.answers.items()
         return frozenset(id_ for id_, m in responding if self.leader and not m.status.leader)
@@ -81,7 +83,7 @@ class PollResult(NamedTuple):
         directions = {self.connects(one, other), self.connects(other, one)}
         return True in directions or (directions == {None} and self.down.isdisjoint({one, other}))
 
-    def critical_voters(self) -> list[int]:
+    def critical_voters(self) -> list[MemberId]:
         """Return the voting members that the cluster can't afford to lose. If any one of them
         failed, no remaining member could reach a quorum.
         """
@@ -106,12 +108,9 @@ class PollResult(NamedTuple):
             Requirement("quorum", "the etcd quorum", nodes, self.quorum_size, leader=leader)
         ]
         if len(usable) > self.quorum_size:  # Missing links can still make a voter indispensable.
-            requirements += [
-                Requirement(
-                    "quorum", f"the quorum, which is connected only through {name}", (name,)
-                )
-                for name in self.names_of(self.critical_voters())
-            ]
+            for name in self.names_of(self.critical_voters()):
+                subject = f"the quorum, which is connected only through {name}"
+                requirements.append(Requirement("quorum", subject, (name,)))
         started = (id_ for id_, member in self.listed.items() if member.name or not member.learner)
         return Evidence(tuple(self.names_of(started)), tuple(requirements))
 
@@ -141,7 +140,7 @@ class PollResult(NamedTuple):
         ]
         return " and ".join(parts)
 
-    def restart_advice(self) -> tuple[str, str]:
+    def restart_advice(self) -> FullAndShortText:
         """Return the full and the short advice for members that are down while there is a quorum.
 
         Hung, partitioned and replaced members have findings of their own.
@@ -165,7 +164,7 @@ class PollResult(NamedTuple):
             f"--initial-cluster-state existing, or run `{self.etcdctl} member remove {id_:x}`"
         )
 
-    def quorum_advice(self, *, with_addresses: bool = True) -> tuple[str, tuple[NodeId, ...]]:
+    def quorum_advice(self, *, with_addresses: bool = True) -> AdviceAndNodesToStart:
         """Return advice on how to regain a quorum, and the names of the members to start or resume.
 
         A member that was added but never started is included only if the other members aren't
@@ -180,29 +179,17 @@ class PollResult(NamedTuple):
             added = sorted(voters - self.hung - {*dead})
             names = (*names, *(self.names[id_] for id_ in added))
             for id_ in added:
-                address = _peer_address_suffix(self.listed[id_]) if with_addresses else ""
+                urls = self.listed[id_].peers
+                address = f" at {urlsplit(urls[0]).netloc}" if urls and with_addresses else ""
                 starts.append(NodeId(f"{self.names[id_]}{address}"))
-        orders = {
-            verb: members for verb, members in (("resume", hung), ("start", starts)) if members
-        }
-        if len(names) <= shortfall:
-            advice = " and ".join(
-                f"{verb} {joined(members, shortfall)}" for verb, members in orders.items()
-            )
+        steps = {verb: nodes for verb, nodes in (("resume", hung), ("start", starts)) if nodes}
+        if len(names) <= shortfall or not steps:
+            advice = " and ".join(f"{verb} {joined(steps[verb], shortfall)}" for verb in steps)
         elif shortfall == 1:
-            advice = " or ".join(
-                f"{verb} {join_with_or(members)}" for verb, members in orders.items()
-            )
+            advice = " or ".join(f"{verb} {join_with_or(steps[verb])}" for verb in steps)
         else:
-            advice = (
-                f"{' or '.join(orders)} {shortfall} of {joined([*hung, *starts])}" if orders else ""
-            )
+            advice = f"{' or '.join(steps)} {shortfall} of {joined([*hung, *starts])}"
         return advice, names
-
-
-def _peer_address_suffix(member: Member) -> str:
-    """Return " at HOST:PORT" for a member's peer address, or an empty string."""
-    return f" at {urlsplit(member.peers[0]).netloc}" if member.peers else ""
 
 
 def join_with_or(names: Sequence[NodeId]) -> str:

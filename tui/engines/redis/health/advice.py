@@ -29,6 +29,9 @@ class Step(NamedTuple):
     short: str = ""
 
 
+CausesAndSteps = tuple[list[str], list[Step]]
+
+
 def attach_recovery_steps(finding: Finding, steps: Sequence[Step]) -> Finding:
     """Return a copy of the finding with the recommended actions added. The code of the first action
     is appended to the finding's `subcode`.
@@ -65,7 +68,7 @@ CHECK_BUS: Final = "test the cluster bus port between the nodes, and check their
 
 def diagnose_address_reuse(
     poll: PollResult, masters: list[NodesLine], *, slots_already_named: bool
-) -> tuple[list[str], list[Step]]:
+) -> CausesAndSteps:
     """Diagnose dead masters whose addresses now belong to new nodes. Return the causes and the
     recommended actions.
 
@@ -89,15 +92,15 @@ def diagnose_address_reuse(
         causes.append(f"{joined(poll.names_of(gone))} lost {whose}")
         steps += _protective_steps(poll, gone)
         silent = [new or old for old, new in gone.items() if new not in poll.answers]
-        stuck = [id_ for id_ in silent if poll.outages.get(id_) == "hung"]
-        ended = [id_ for id_ in silent if id_ not in stuck]
-        leads = [successor for successor in gone.values() if successor]
-        commands = [f"resume {joined(poll.names_of(stuck))}"] if stuck else []
-        commands += [f"start {joined(poll.names_of(ended))} with data"] if ended else []
-        if leads:
-            where = "" if leads == stuck else f" on {joined(poll.names_of(leads))}"
+        hung = [id_ for id_ in silent if poll.outages.get(id_) == "hung"]
+        stopped = [id_ for id_ in silent if id_ not in hung]
+        candidates = [successor for successor in gone.values() if successor]
+        commands = [f"resume {joined(poll.names_of(hung))}"] if hung else []
+        commands += [f"start {joined(poll.names_of(stopped))} with data"] if stopped else []
+        if candidates:
+            where = "" if candidates == hung else f" on {joined(poll.names_of(candidates))}"
             commands.append(f"TAKEOVER{where}")
-        short = ", ".join([*commands[:-1], "TAKEOVER"]) if leads else ""
+        short = ", ".join([*commands[:-1], "TAKEOVER"]) if candidates else ""
         steps.append(Step("recover-replica", ", ".join(commands), short))
     if emptied:
         slots = poll.slots_of(emptied)
@@ -136,13 +139,15 @@ def _protective_steps(poll: PollResult, successors: Mapping[str, str]) -> Iterat
     address. The advice never stops a master that serves slots.
     """
     serving = {poll.addresses.get(id_) for id_ in poll.answers if poll.slots.of(id_)}
-    ended = {poll.addresses.get(id_) for id_, outage in poll.outages.items() if outage == "refused"}
+    stopped = {
+        poll.addresses.get(id_) for id_, outage in poll.outages.items() if outage == "refused"
+    }
     addresses = {id_: _replication_address_of(poll, id_) for id_ in successors}
     new = sorted(
         address
         for id_, address in addresses.items()
         # Otherwise, no replica can sync with it.
-        if (address or successors[id_]) and address not in serving | ended
+        if (address or successors[id_]) and address not in serving | stopped
     )
     if len(new) == 1:
         short = "stop the new node"
@@ -191,8 +196,8 @@ def describe_expected_recovery(poll: PollResult, masters: list[NodesLine]) -> st
         return SCRIPT_ENDS
     if masters and all(poll.is_loading(m.id) for m in masters):
         return "Clients are served once the data is loaded"
-    stuck = poll.names_of(_hung_nodes_with_data(poll, masters))
-    return f"No recovery until {with_verb(stuck, 'resumes', 'resume')}" if stuck else ""
+    hung = poll.names_of(_hung_nodes_with_data(poll, masters))
+    return f"No recovery until {with_verb(hung, 'resumes', 'resume')}" if hung else ""
 
 
 def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
@@ -202,30 +207,30 @@ def recovery_steps(poll: PollResult, masters: list[NodesLine]) -> list[Step]:
     therefore resumed first, with the keys in their memory. Masters that have their data on disk are
     started next.
     """
-    stuck = _hung_nodes_with_data(poll, masters)
+    hung = _hung_nodes_with_data(poll, masters)
     cut_off = [m.id for m in masters if poll.is_cut_off(m.id)]
-    runs = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)] + cut_off
-    ended = [m for m in masters if poll.outages.get(m.id) != "hung" and m.id not in runs]
+    running = [m.id for m in masters if poll.is_busy(m.id) or poll.is_loading(m.id)] + cut_off
+    stopped = [m for m in masters if poll.outages.get(m.id) != "hung" and m.id not in running]
     steps = [
         Step("kill-script", f"{kill} on {joined(busy)}", kill)
         for outage, kill in (("busy-script", "SCRIPT KILL"), ("busy-function", "FUNCTION KILL"))
         if (busy := poll.names_of(m.id for m in masters if poll.outages.get(m.id) == outage))
     ]
-    if any(map(poll.is_loading, runs)):
+    if any(map(poll.is_loading, running)):
         steps.append(Step("wait", "wait until loading finishes"))
     if cut_off:
         steps.append(Step("check-bus", CHECK_BUS, "test the cluster bus port"))
-    if stuck:
-        whose = "its" if len(stuck) == 1 else "their"
-        resume = f"resume {joined(poll.names_of(stuck))}"
-        if ended:
+    if hung:
+        whose = "its" if len(hung) == 1 else "their"
+        resume = f"resume {joined(poll.names_of(hung))}"
+        if stopped:
             short = f"{resume} first"
             steps.append(
                 Step("resume-first", f"{short} (kill -CONT), or {whose} keys will be lost", short)
             )
         else:
             steps.append(Step("resume", f"{resume} (kill -CONT)", resume))
-    return steps + _restart_steps(poll, ended)
+    return steps + _restart_steps(poll, stopped)
 
 
 def _restart_steps(poll: PollResult, stopped: list[NodesLine]) -> list[Step]:

@@ -21,7 +21,7 @@ from cluster.values.evidence import Evidence
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
-from tui.engines.findings import CandidateFinding, FindingTracker, mark_clients_served
+from tui.engines.findings import CandidateFinding, FindingTracker, IsUnsettled, mark_clients_served
 from tui.engines.redis.health.combiner import ReplyCombiner
 from tui.engines.redis.health.evidence import collect_evidence, unknown_margins
 from tui.engines.redis.health.loss_tracker import KeyLossTracker
@@ -59,7 +59,7 @@ class RedisHealthChecker:
         self._resync_loops = ResyncLoopTracker()
         self.evidence: Evidence | None = None
         """The facts that the last poll verified."""
-        self.unknown: tuple[SkippedCheck, ...] = ()
+        self.skipped_checks: tuple[SkippedCheck, ...] = ()
         """The requirements that the last poll couldn't determine."""
 
     @property
@@ -77,34 +77,34 @@ class RedisHealthChecker:
         at: int,
         outages: Mapping[str, Outage] | None = None,
         extra_findings: Sequence[CandidateFinding] = (),
-    ) -> tuple[tuple[Finding, ...], bool]:
+    ) -> tuple[tuple[Finding, ...], IsUnsettled]:
         """Run the health checks on one poll, and return the problems found and a flag. The flag is
         true if another problem is still too recent to report.
 
-        `former_masters` is passed to `find_successors`, and `outages` becomes `PollResult.outages`.
+        `former_masters` is passed to `map_dead_masters_to_successors`, and `outages` becomes `PollResult.outages`.
         `extra_findings` lists rejected queries whose cause isn't visible in the replies.
         """
         if not answers:
-            self.evidence, self.unknown = None, ()
+            self.evidence, self.skipped_checks = None, ()
             return (), False
-        case = self._combiner.combine(answers, names, former_masters, at, outages or {})
+        poll = self._combiner.combine(answers, names, former_masters, at, outages or {})
         first_poll_at = self._findings.began or at
-        self._resync_loops.update(case)
+        self._resync_loops.update(poll)
         candidates = [
-            *check_rejected_queries(case), *check_unresponsive_masters(case), *extra_findings, *self._permissions.check(case),
-            *check_two_clusters(case), *check_disputed_slots(case), *self._writes.check(case),
-            *check_redirects(case), *check_write_permissions(case),
-            *check_paused_writes(case), *self._losses.check(case, first_poll_at),
-            *self._migrations.check(case, first_poll_at), *self._resync_loops.check(case),
-            *check_replicas(case, self._resync_loops.looping), *check_storage(case),
+            *check_rejected_queries(poll), *check_unresponsive_masters(poll), *extra_findings, *self._permissions.check(poll),
+            *check_two_clusters(poll), *check_disputed_slots(poll), *self._writes.check(poll),
+            *check_redirects(poll), *check_write_permissions(poll),
+            *check_paused_writes(poll), *self._losses.check(poll, first_poll_at),
+            *self._migrations.check(poll, first_poll_at), *self._resync_loops.check(poll),
+            *check_replicas(poll, self._resync_loops.looping), *check_storage(poll),
         ]  # fmt: skip
         findings, unsettled = self._findings.update(candidates, at)
-        self.evidence = collect_evidence(case, (candidate.finding for candidate in candidates))
-        self.unknown = tuple(unknown_margins(case))
+        self.evidence = collect_evidence(poll, (candidate.finding for candidate in candidates))
+        self.skipped_checks = tuple(unknown_margins(poll))
         if at - first_poll_at < COUNTED_US:
             is_moving = any(finding.code == "slots-moving" for finding in findings)
-            might_move = not is_moving and any(map(has_resharded, case.answers.values()))
-            unsettled = unsettled or might_move or self._has_rejected(case)
+            might_move = not is_moving and any(map(has_resharded, poll.answers.values()))
+            unsettled = unsettled or might_move or self._has_rejected(poll)
         return mark_clients_served(findings, candidates), unsettled
 
     def _has_rejected(self, poll: PollResult) -> bool:

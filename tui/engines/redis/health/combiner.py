@@ -80,12 +80,12 @@ class ReplyCombiner:
             (k.id, format_host_port(k.ip or k.host, k.port)) for k in all_lines if k.host and k.port
         )
         displaced = nodes_without_address(all_lines) - by_id.keys()
-        case = PollResult(
+        poll = PollResult(
             by_id, main, lines, self._table[1], names, successors, {**outages, **loading}, at,
             self._downtime.cluster_since, displaced, self._addresses, foreign, former_masters,
             self._downtime.node_since,
         )  # fmt: skip
-        return case._replace(outages=self._classify_outages(case))
+        return poll._replace(outages=self._classify_outages(poll))
 
     def _classify_outages(self, poll: PollResult) -> dict[str, Outage]:
         """Return the kind of outage for each unresponsive node. The result is a copy of
@@ -95,13 +95,8 @@ class ReplyCombiner:
         self._last_pong_us = {
             id_: self._last_pong_us.get(id_) or poll.last_pong_us(id_) for id_ in hanging
         }
-        return {
-            id_: "paused"
-            if id_ in self._last_pong_us
-            and poll.last_pong_us(id_) > self._last_pong_us[id_] + HEARD_US
-            else outage
-            for id_, outage in poll.outages.items()
-        }
+        paused = [n for n, at in self._last_pong_us.items() if poll.last_pong_us(n) > at + HEARD_US]
+        return {id_: "paused" if id_ in paused else kind for id_, kind in poll.outages.items()}
 
 
 def _split_into_members_and_outsiders(
@@ -111,12 +106,8 @@ def _split_into_members_and_outsiders(
     nodes. The user might have listed nodes from two clusters.
     """
     known = {line.id for line in reference.known}
-    own, rest = answers, [answer for answer in answers if answer.id not in known]
-    while rest:
-        met = [a for a in rest if not known.isdisjoint(line.id for line in a.known)]
-        if not met:
-            own = [answer for answer in answers if answer not in rest]
-            break
+    rest = [answer for answer in answers if answer.id not in known]
+    while met := [a for a in rest if not known.isdisjoint(line.id for line in a.known)]:
         known.update(line.id for answer in met for line in answer.known)
         rest = [answer for answer in rest if answer not in met]
-    return own, rest
+    return [answer for answer in answers if answer not in rest], rest

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.replies import database_stats, number
+from tui.engines.redis.replies import InfoFields, database_stats, number, parse_call_count
 from tui.engines.redis.slots import FEW_KEYS, PollResult, merge_slot_ranges, slots_and_verb
 from tui.view.format import counted, joined, size
 
@@ -33,6 +33,7 @@ UNSENT_BYTES: Final = 4 * PING_BYTES
 """A promoted replica lacks writes if it is at least this far behind its former master."""
 LATER_S: Final = 3
 """Processes that started within this many seconds count as having started together."""
+ReplicaIdAndKeyCount = tuple[str, int]
 
 
 class KeyCount(NamedTuple):
@@ -75,7 +76,10 @@ class MissingKeys(NamedTuple):
     """How long the condition must last before it is reported."""
 
 
-def parse_key_count(info: Mapping[str, str], at: int) -> KeyCount | None:
+RecoverableAndLost = tuple[list[MissingKeys], list[CandidateFinding]]
+
+
+def parse_key_count(info: InfoFields, at: int) -> KeyCount | None:
     """Return the key count from `INFO`, or None if it isn't reported or the node is still loading."""
     if "run_id" not in info or info.get("loading", "0") != "0":
         return None
@@ -94,7 +98,7 @@ def parse_key_count(info: Mapping[str, str], at: int) -> KeyCount | None:
     )
 
 
-def adjust_count_for_expiry(before: KeyCount, info: Mapping[str, str], at: int) -> KeyCount:
+def adjust_count_for_expiry(before: KeyCount, info: InfoFields, at: int) -> KeyCount:
     """Return the key counts from before a restart, adjusted for keys that cannot have expired.
 
     If expiry can't explain why keys are missing, keys with an expiry time are also counted in
@@ -126,7 +130,7 @@ class _Promotion(NamedTuple):
         return 0 if self.is_unknown or might_be_pings or gap < UNSENT_BYTES else gap
 
 
-def _promotion_of(info: Mapping[str, str]) -> _Promotion:
+def _promotion_of(info: InfoFields) -> _Promotion:
     """Read a promotion from `INFO`. An append-only file restores the keys but not the offset, so an
     offset of 0 proves nothing about a process that has never synced.
     """
@@ -183,9 +187,8 @@ def check_recoverable_keys(
         yield from (CandidateFinding(item.finding, item.min_duration_us) for item in losses)
         return
     keys = counted(sum(item.keys for item in losses), "key")
-    masters, replicas = (
-        poll.names_of(ids) for ids in zip(*((e.id, e.replica) for e in losses), strict=True)
-    )
+    masters = poll.names_of(item.id for item in losses)
+    replicas = poll.names_of(item.replica for item in losses)
     where = joined(replicas) if len(replicas) < 6 else "one replica of each master"
     first_step = f"TAKEOVER on {where}"
     steps = (
@@ -195,12 +198,12 @@ def check_recoverable_keys(
     since = min(item.finding.since for item in losses)
     impact = f"{keys} are about to be lost"
     outlook = "The replicas will drop these keys within seconds"
-    lasts = min(item.min_duration_us for item in losses)
+    min_duration_us = min(item.min_duration_us for item in losses)
     finding = Finding(
         "data-lost", impact, "", tuple(masters), since, outlook=outlook, next_step=steps,
         first_step=first_step, short_step=f"TAKEOVER on {replicas[0]}", subcode="replicas-have-keys",
     )  # fmt: skip
-    yield CandidateFinding(finding, lasts)
+    yield CandidateFinding(finding, min_duration_us)
 
 
 def _common_event(losses: list[MissingKeys]) -> str:
@@ -223,17 +226,17 @@ def check_lost_keys(
     short = f"{joined(masters)} {_common_event(losses)} with {remaining_keys:,} keys"
     cause = f"{short}, down from {gone + remaining_keys:,}"
     since = min(item.finding.since for item in losses)
-    lasts = min(item.min_duration_us for item in losses)
+    min_duration_us = min(item.min_duration_us for item in losses)
     finding = Finding(
         "data-lost", impact, cause, tuple(masters), since, short_cause=short, subcode="keys-lost",
         next_step=rdb_backup_advice(poll, [item.id for item in losses]),
     )  # fmt: skip
-    yield CandidateFinding(finding, lasts)
+    yield CandidateFinding(finding, min_duration_us)
 
 
 def masters_without_keys(
     poll: PollResult, keys: Mapping[str, KeyCount], already_reported: Iterable[str]
-) -> tuple[list[MissingKeys], list[CandidateFinding]]:
+) -> RecoverableAndLost:
     """Find masters that started without data and have far fewer keys than their peers.
 
     This detects a loss that happened before polling began. The first result lists the masters whose
@@ -251,7 +254,7 @@ def masters_without_keys(
     empty = {
         id_ for id_, (count, _) in counts.items()
         if id_ not in flushed and not _never_restarted(poll.answers[id_].info)
-        and poll.at - keys[id_].started_at < YOUNG_S * 1_000_000
+        and _started_recently(keys[id_], poll.at)
         and (not count or id_ in later or "rdb_last_load_keys_loaded" in poll.answers[id_].info)
         and _began_empty(poll.answers[id_].info, count)
     }  # fmt: skip
@@ -298,15 +301,17 @@ def _missing_keys_on_replica(
     impact = f"{slots_and_verb(slots, 'holds', 'hold')} {count_text}"
     if len(merge_slot_ranges(slots)) > 1:
         impact = f"The slots of {name} hold {count_text}"
-    alone = takeover_finding(poll, impact, id_, replica, replica_key_count, master_keys.started_at)
-    alone = replace(
-        alone,
-        next_step=f"{alone.next_step}; {name} restarted without its data",
-        first_step=alone.next_step,
+    finding = takeover_finding(
+        poll, impact, id_, replica, replica_key_count, master_keys.started_at
+    )
+    finding = replace(
+        finding,
+        next_step=f"{finding.next_step}; {name} restarted without its data",
+        first_step=finding.next_step,
         subcode="empty-master-replica-has-keys",
         ongoing=True,
     )
-    return MissingKeys(id_, replica_key_count, replica, alone)
+    return MissingKeys(id_, replica_key_count, replica, finding)
 
 
 def _empty_restart_finding(
@@ -378,29 +383,18 @@ def check_all_masters_empty(
         has_counters = "cmdstat_cluster|nodes" in info  # This field exists since Redis 7.
         if not has_counters or master_keys is None or not _began_empty(info, master_keys.count):
             return
-        if poll.at - master_keys.started_at >= YOUNG_S * 1_000_000 or any(
-            map(CONFIGURED.fullmatch, info)
-        ):
+        if not _started_recently(master_keys, poll.at) or any(map(CONFIGURED.fullmatch, info)):
             return
     ids = [master.id for master in poll.masters]
     since = min((keys[id_].started_at for id_ in ids), default=first_poll_at)
     if since < first_poll_at:
         impact = "No master has any keys"
         cause = "all masters restarted without data"
-        if any(keys[id_].count for id_ in ids):
+        if has_keys := any(keys[id_].count for id_ in ids):
             impact, cause = "All masters restarted without data", "every key was written since then"
         names = tuple(poll.names_of(ids))
-        finding = Finding(
-            "began-empty",
-            impact,
-            cause,
-            names,
-            since,
-            alarm=False,
-            subcode="all-masters",
-            ongoing=not any(keys[id_].count for id_ in ids),
-        )
-        yield CandidateFinding(finding)
+        finding = Finding("began-empty", impact, cause, names, since, alarm=False)
+        yield CandidateFinding(replace(finding, subcode="all-masters", ongoing=not has_keys))
 
 
 def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
@@ -416,9 +410,7 @@ def _bytes_replicated_before_restart(poll: PollResult, master: str) -> int:
     largest = 0
     for replica in poll.replicas(master):
         replica_info = poll.info_of(replica.id)
-        pings = number(
-            replica_info.get("cmdstat_ping", "").removeprefix("calls=").partition(",")[0]
-        )
+        pings = parse_call_count(replica_info.get("cmdstat_ping", ""))
         sent = number(replica_info.get("total_net_repl_input_bytes", "")) - PING_BYTES * pings
         largest = max(largest, sent - since)
     return largest if largest >= max(COPIED_BYTES, since) else 0
@@ -441,30 +433,28 @@ def masters_with_stale_data(
         }
         largest = max(waiting.values(), default=0)
         lacking = largest - keys[id_].persistent
-        young = poll.at - keys[id_].started_at < YOUNG_S * 1_000_000
+        is_stale = lacking >= FEW_KEYS and 10 * lacking >= largest
+        own = keys[id_]
         if (
-            young
-            and lacking >= FEW_KEYS
-            and 10 * lacking >= largest
-            and not _began_empty(answer.info, keys[id_].count)
+            is_stale
+            and _started_recently(own, poll.at)
+            and not _began_empty(answer.info, own.count)
         ):
             replica = max(waiting, key=lambda item: (waiting[item], item))
             impact = f"{poll.name(id_)} restarted without {counted(lacking, 'key')}"
-            alone = takeover_finding(
-                poll, impact, id_, replica, keys[replica].count, keys[id_].started_at
+            finding = takeover_finding(
+                poll, impact, id_, replica, keys[replica].count, own.started_at
             )
-            yield MissingKeys(id_, lacking, replica, alone)
+            yield MissingKeys(id_, lacking, replica, finding)
 
 
-def fullest_replica(poll: PollResult, keys: Mapping[str, KeyCount], master: str) -> tuple[str, int]:
+def fullest_replica(
+    poll: PollResult, keys: Mapping[str, KeyCount], master: str
+) -> ReplicaIdAndKeyCount:
     """Return the ID of a master's replica with the most keys, and its key count."""
-    copies = {
-        r.id: keys[r.id].count
-        for r in poll.replicas(master)
-        if r.id in poll.answers and r.id in keys
-    }
-    replica = max(copies, key=lambda item: (copies[item], item), default="")
-    return replica, copies.get(replica, 0)
+    replicas = (r.id for r in poll.replicas(master) if r.id in poll.answers and r.id in keys)
+    count, replica = max(((keys[id_].count, id_) for id_ in replicas), default=(0, ""))
+    return replica, count
 
 
 def takeover_advice(poll: PollResult, replica: str, replica_key_count: int) -> str:
@@ -500,7 +490,11 @@ process.
 """
 
 
-def _never_restarted(info: Mapping[str, str]) -> bool:
+def _started_recently(keys: KeyCount, now: int) -> bool:
+    return now - keys.started_at < YOUNG_S * 1_000_000
+
+
+def _never_restarted(info: InfoFields) -> bool:
     """Return whether a master has been running ever since its slots were assigned. If so, it can't
     have lost keys in a restart.
     """
@@ -508,7 +502,7 @@ def _never_restarted(info: Mapping[str, str]) -> bool:
     return not commands.isdisjoint({"addslots", "addslotsrange"}) or {"meet", "setslot"} <= commands
 
 
-def _started_without_aof(info: Mapping[str, str]) -> bool:
+def _started_without_aof(info: InfoFields) -> bool:
     """Return whether a Redis server started without an append-only file and hasn't rewritten that
     file since.
 
@@ -535,13 +529,12 @@ def rdb_backup_advice(poll: PollResult, ids: Collection[str]) -> str:
         info.get("aof_enabled") == "0" or number(info.get("rdb_saves", "")) for info in others
     ):
         return ""
-    return (
-        "copy "
-        f"{'its dump.rdb before it saves' if len(ids) == 1 else 'their dump.rdb files before they save'}"
-    )
+    if len(ids) == 1:
+        return "copy its dump.rdb before it saves"
+    return "copy their dump.rdb files before they save"
 
 
-def _began_empty(info: Mapping[str, str], key_count: int) -> bool:
+def _began_empty(info: InfoFields, key_count: int) -> bool:
     """Return whether a Redis server might have started with no data. This is possible if the writes
     since its start can account for all of its keys.
     """

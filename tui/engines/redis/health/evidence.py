@@ -9,6 +9,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import MemberState
 from cluster.values.observed import SkippedCheck
 from tui.engines.checks import quorum_size
+from tui.engines.grouping import group_pairs
 from tui.engines.redis.health.queries import is_electable, voting_masters
 from tui.engines.redis.health.rejections import MAY_WRITE, MIN_REPLICAS, write_error_and_cause
 from tui.engines.redis.health.replicas import is_link_down, is_replica_paused, is_syncing
@@ -25,9 +26,7 @@ _FULL_COVERAGE = (
 
 def collect_evidence(poll: PollResult, findings: Iterable[Finding]) -> Evidence:
     """Return the members and the requirements. `findings` includes the running migrations."""
-    replicas: dict[str, list[NodesLine]] = {}
-    for line in poll.lines.values():
-        replicas.setdefault(line.master, []).append(line)
+    replicas = group_pairs((line.master, line) for line in poll.lines.values())
     masters = sorted(poll.masters, key=lambda master: master.slots)
     voters = tuple(poll.names_of(voting_masters(poll)))
     requirements = [
@@ -97,10 +96,8 @@ def _would_reject_writes(poll: PollResult, replica: str, lacks_replicas: bool) -
     info = poll.info_of(replica)
     if write_error_and_cause(info)[0] in ("MISCONF", "SAVE", "OOM") or is_replica_paused(info):
         return True
-    if (
-        info.get(MAY_WRITE) == "no"
-        and poll.info_of(poll.lines[replica].master).get(MAY_WRITE) == "yes"
-    ):
+    master_info = poll.info_of(poll.lines[replica].master)
+    if info.get(MAY_WRITE) == "no" and master_info.get(MAY_WRITE) == "yes":
         return True
     return lacks_replicas and _GOOD_REPLICAS in info
 

@@ -70,11 +70,11 @@ class KeyLossTracker:
             self._masters[id_] = own.master, poll.lines[own.master].slots
         if own.master or not own.slots:
             return
-        led, slots = self._masters.pop(id_, ("", ()))
-        if own.slots == slots and led in self._keys and id_ in self._keys:
-            had, count = self._keys[led], self._keys[id_].count
+        former, slots = self._masters.pop(id_, ("", ()))
+        if own.slots == slots and former in self._keys and id_ in self._keys:
+            had, count = self._keys[former], self._keys[id_].count
             if had.persistent - count >= max(FEW_KEYS, had.persistent // 10):
-                self._losses[id_] = KeyLoss(had.count, had.persistent, count, poll.at, led)
+                self._losses[id_] = KeyLoss(had.count, had.persistent, count, poll.at, former)
 
     def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
         for answer in poll.answers.values():
@@ -83,27 +83,27 @@ class KeyLossTracker:
         lacking: list[MissingKeys] = []
         left = 0
         for id_, loss in list(self._losses.items()):
-            now = self._keys[id_].count
+            key_count = self._keys[id_].count
             master = poll.answers[id_].own.master if id_ in poll.answers else ""
             if master in self._keys:  # Its former replica was promoted manually.
-                now = max(now, self._keys[master].count)
+                key_count = max(key_count, self._keys[master].count)
             is_reported = master in self._losses and self._losses[master].former_master == id_
-            if is_reported or now >= loss.persistent or poll.at - loss.at > LOSS_REPORTED_US:
+            if is_reported or key_count >= loss.persistent or poll.at - loss.at > LOSS_REPORTED_US:
                 del self._losses[id_]
                 continue
             name = poll.name(id_)
-            began = "took over" if loss.former_master else "restarted"
+            event = "took over" if loss.former_master else "restarted"
             gone = loss.before - loss.remaining
             replica, replica_keys = fullest_replica(poll, self._keys, id_)
-            if 2 * (replica_keys - now) >= gone:
-                impact = f"{name} {began} without {counted(gone, 'key')}"
-                alone = takeover_finding(poll, impact, id_, replica, replica_keys, loss.at)
+            if 2 * (replica_keys - key_count) >= gone:
+                impact = f"{name} {event} without {counted(gone, 'key')}"
+                finding = takeover_finding(poll, impact, id_, replica, replica_keys, loss.at)
             else:
-                replica, alone = "", _loss_finding(poll, id_, loss)
+                replica, finding = "", _loss_finding(poll, id_, loss)
                 left += loss.remaining
             # Wait until both nodes have been counted again.
-            lasts = LASTS_US // 2 if loss.former_master else 0
-            lacking.append(MissingKeys(id_, gone, replica, alone, began, lasts))
+            min_duration_us = LASTS_US // 2 if loss.former_master else 0
+            lacking.append(MissingKeys(id_, gone, replica, finding, event, min_duration_us))
         lacking += masters_with_stale_data(poll, self._keys, self._losses.keys())
         without, emptied = masters_without_keys(poll, self._keys, self._losses.keys())
         lacking += without
@@ -151,17 +151,17 @@ def _loss_finding(poll: PollResult, id_: str, loss: KeyLoss) -> Finding:
             "data-lost", impact, f"{short}, down from {loss.before:,}", (name,), loss.at,
             next_step=rdb_backup_advice(poll, [id_]), short_cause=short, subcode="lost-in-restart",
         )  # fmt: skip
-    led = poll.name(loss.former_master)
+    former = poll.name(loss.former_master)
     short = f"{name} took over with {loss.remaining:,} keys"
     finding = Finding(
-        "data-lost", impact, f"{short}, but {led} had {loss.before:,}", (name,), loss.at,
+        "data-lost", impact, f"{short}, but {former} had {loss.before:,}", (name,), loss.at,
         short_cause=short, subcode="lost-in-failover",
     )  # fmt: skip
     if not poll.is_dead(loss.former_master):
         return finding
     return replace(
         finding,
-        must_start=(led,),
-        next_step=f"copy {led}'s files before you start it",
-        outlook=f"{led} will delete its data when it starts, so copy its files first",
+        must_start=(former,),
+        next_step=f"copy {former}'s files before you start it",
+        outlook=f"{former} will delete its data when it starts, so copy its files first",
     )

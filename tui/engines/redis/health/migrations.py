@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.ownership import lacking_slots
-from tui.engines.redis.replies import number
+from tui.engines.redis.replies import number, parse_call_count
 from tui.engines.redis.slots import (
     LASTS_US,
     PollResult,
@@ -31,6 +31,7 @@ _ATOMIC_FIELDS: Final = (
     "mem_cluster_slot_export", "mem_cluster_slot_import", "cluster_slot_migration_active_tasks",
 )  # fmt: skip
 _RESHARD_COUNTERS: Final = frozenset(("cmdstat_cluster|setslot", "cmdstat_migrate"))
+SourceAndTargetId = tuple[str, str]
 
 
 def has_resharded(answer: RedisNodeAnswers) -> bool:
@@ -66,8 +67,7 @@ class MigrationTracker:
     def check(self, poll: PollResult, first_poll_at: int) -> Iterator[CandidateFinding]:
         """Record the MIGRATE calls of one poll, and report each migration."""
         for id_, answer in poll.answers.items():
-            stats = answer.info.get("cmdstat_migrate", "")
-            count = number(stats.removeprefix("calls=").partition(",")[0])
+            count = parse_call_count(answer.info.get("cmdstat_migrate", ""))
             if id_ not in self._migrate_calls or self._migrate_calls[id_][0] != count:
                 self._migrate_calls[id_] = count, poll.at
         self._track_owners(poll)
@@ -94,14 +94,12 @@ class MigrationTracker:
             # The two ends of a running resharding rarely reply while the same slot is open.
             half = not changed_at and any(open_at != responding for open_at in slots.values())
             names = poll.name(source), poll.name(target)
-            ranges = ranges_of(sorted(slots))
+            subject = slots_and_verb(ranges_of(sorted(slots)), "is", "are")
             moved_at = max(changed_at, self._migrate_calls.get(source, (0, first_poll_at))[1])
-            reported = source in responding and any(
-                n.startswith("cmdstat_") for n in poll.answers[source].info
-            )
+            reported = any(name.startswith("cmdstat_") for name in poll.info_of(source))
             stuck = Finding(
                 "move-stuck",
-                f"{slots_and_verb(ranges, 'is', 'are')} stuck in migration",
+                f"{subject} stuck in migration",
                 f"no keys are moving from {names[0]} to {names[1]}",
                 names,
                 next_step=_repair_step(poll),
@@ -113,14 +111,12 @@ class MigrationTracker:
             if half or idle:
                 yield CandidateFinding(stuck, limit_us, min(slots))
             if not half and poll.at - moved_at < limit_us:
-                impact = (
-                    f"{slots_and_verb(ranges, 'is', 'are')} migrating from {names[0]} to {names[1]}"
-                )
+                impact = f"{subject} migrating from {names[0]} to {names[1]}"
                 finding = Finding(
                     "slots-moving", impact, "", names, alarm=False, subcode="migrating"
                 )
                 if idle:
-                    impact = f"{slots_and_verb(ranges, 'is', 'are')} open between {names[0]} and {names[1]}"
+                    impact = f"{subject} open between {names[0]} and {names[1]}"
                     short = "no keys seen moving yet"
                     cause = f"{short}; check again in case the migration is stuck"
                     finding = replace(
@@ -129,7 +125,7 @@ class MigrationTracker:
                 yield CandidateFinding(finding)
 
 
-def _disputed_transfers(poll: PollResult) -> Iterator[tuple[str, str]]:
+def _disputed_transfers(poll: PollResult) -> Iterator[SourceAndTargetId]:
     """Yield the source and the target of slots whose move hasn't reached every table yet.
 
     The target has the higher epoch. The tables also differ after a failover, but then one of the two

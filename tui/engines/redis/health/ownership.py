@@ -30,7 +30,7 @@ from tui.engines.redis.slots import (
     slots_and_verb,
     slots_text,
 )
-from tui.view.format import joined
+from tui.view.format import joined, with_verb
 
 
 def lacking_slots(poll: PollResult, answer: RedisNodeAnswers) -> list[int]:
@@ -47,8 +47,8 @@ def check_incomplete_slot_tables(poll: PollResult) -> Iterator[CandidateFinding]
     """Report masters that have forgotten another master or their own slots."""
     unaware: dict[tuple[str, ...], list[str]] = {}
     for answer in poll.answers.values():
-        leads = poll.slots.of(answer.id)
-        lacking = lacking_slots(poll, answer) if leads and not answer.own.master else []
+        owned = poll.slots.of(answer.id)
+        lacking = lacking_slots(poll, answer) if owned and not answer.own.master else []
         if own := [slot for slot in lacking if poll.slots.owner[slot] == answer.id]:
             finding = _forgotten_slots_finding(poll, answer, ranges_of(own))
             yield CandidateFinding(finding, LASTS_US // 2)
@@ -64,11 +64,9 @@ def _check_reset_master(poll: PollResult, answer: RedisNodeAnswers) -> Iterator[
     """Report data loss if a master was reset while other masters have keys. Redis resets only an
     empty master, so its keys must be gone.
     """
-    key_counts = [
-        reported_keys(poll, id_) or 0 for id_ in (answer.id, best_replica(poll, answer.id))
-    ]
+    has_keys = reported_keys(poll, answer.id) or reported_keys(poll, best_replica(poll, answer.id))
     others = max((reported_keys(poll, m.id) or 0 for m in poll.masters), default=0)
-    if len(answer.known) == 1 and not any(key_counts) and others >= FEW_KEYS:
+    if len(answer.known) == 1 and not has_keys and others >= FEW_KEYS:
         impact = f"{slots_and_verb(poll.slots.of(answer.id), 'holds', 'hold')} no keys"
         cause = f"{poll.name(answer.id)} was flushed and reset"
         nodes = (poll.name(answer.id),)
@@ -81,33 +79,22 @@ def _check_reset_master(poll: PollResult, answer: RedisNodeAnswers) -> Iterator[
 def _unknown_masters_finding(poll: PollResult, owners: Iterable[str], ids: list[str]) -> Finding:
     """Build the finding for masters that reject queries because they don't know other masters."""
     names, others = poll.names_of(ids), poll.names_of(owners)
-    one = len(names) == 1
+    one, subject = len(names) == 1, with_verb(names, "rejects", "reject")
     if all(poll.answers[id_].refuses_all for id_ in ids):
-        impact = f"{joined(names)} {'rejects' if one else 'reject'} all queries (CLUSTERDOWN)"
+        impact = f"{subject} all queries (CLUSTERDOWN)"
     else:
-        slots = slots_text(poll.slots_of(owners))
-        impact = f"{joined(names)} {'rejects' if one else 'reject'} queries for {slots}"
+        impact = f"{subject} queries for {slots_text(poll.slots_of(owners))}"
     cause = f"{'it does' if one else 'they do'} not know {joined(others)}"
+    meet = _meet_command(poll, owners)
     subcode, step, outlook = "unknown-dead-master", "", ""
     if all(len(poll.answers[id_].known) == 1 for id_ in ids):
         cause = f"{'it knows' if one else 'they know'} no other node"
-        subcode, step = "isolated-master", f"run {_meet_command(poll, owners)} there"
+        subcode, step = "isolated-master", f"run {meet} there"
     elif not any(poll.is_dead(id_) for id_ in owners):
-        subcode, step = (
-            "forgotten-master",
-            f"wait a minute, or run {_meet_command(poll, owners)} there",
-        )
+        subcode, step = "forgotten-master", f"wait a minute, or run {meet} there"
         outlook = f"{joined(names)} will rediscover {joined(others)} in a minute"
-    return Finding(
-        "queries-refused",
-        impact,
-        cause,
-        tuple(names),
-        outlook=outlook,
-        next_step=step,
-        short_step=_meet_command(poll, owners) if step else "",
-        subcode=subcode,
-    )
+    finding = replace(refusal_finding(subcode, cause), impact=impact, nodes=tuple(names))
+    return replace(finding, outlook=outlook, next_step=step, short_step=meet if step else "")
 
 
 def _meet_command(poll: PollResult, ids: Iterable[str]) -> str:
@@ -142,14 +129,8 @@ def _forgotten_slots_finding(
         owns = f"it does not know that it owns {slots_text(slots)}"
     add_slots = f"{_add_slots_command(slots)} there"
     if len(answer.known) > 1:
-        return Finding(
-            "queries-refused",
-            impact,
-            owns,
-            (name,),
-            next_step=add_slots,
-            subcode="own-slots-missing",
-        )
+        finding = refusal_finding("own-slots-missing", owns, next_step=add_slots)
+        return replace(finding, impact=impact, nodes=(name,))
     cause = short = f"{name} was reset"
     subcode = "reset"
     successor = best_replica(poll, answer.id)
@@ -165,12 +146,8 @@ def _forgotten_slots_finding(
         meet = _meet_command(poll, (m.id for m in poll.masters if m.id != answer.id))
         step = Step("meet", f"{meet} there, then {add_slots}")
         outlook = f"No recovery until you reassign the slots to {name}"
-    return attach_recovery_steps(
-        replace(
-            refusal_finding(subcode, cause, short), impact=impact, nodes=(name,), outlook=outlook
-        ),
-        [step],
-    )
+    finding = attach_recovery_steps(refusal_finding(subcode, cause, short), [step])
+    return replace(finding, impact=impact, nodes=(name,), outlook=outlook)
 
 
 def check_two_clusters(poll: PollResult) -> Iterator[CandidateFinding]:

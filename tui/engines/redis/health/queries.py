@@ -54,28 +54,24 @@ def _are_all_queries_rejected(poll: PollResult) -> bool:
     return all(answer.refuses_all for answer in _slot_masters(poll))
 
 
-def _dead_masters(poll: PollResult) -> list[NodesLine]:
-    """Return the masters that are marked as dead and whose slots have not been taken over."""
-    return [m for m in poll.masters if poll.is_dead(m.id) and poll.slots.of(m.id)]
-
-
 def _unavailable_masters(poll: PollResult) -> list[NodesLine]:
-    """Return the masters that are dead, stopped or hung. Return an empty list if unassigned slots
+    """Return the masters that are marked as dead and whose slots have not been taken over.
+
+    If the cluster is down, also return the stopped, hung and busy masters, unless unassigned slots
     are enough to explain the outage.
     """
-    dead = _dead_masters(poll)
-    if poll.slots.of("") and not dead:
-        return []
-    silent = {id_ for id_, outage in poll.outages.items() if outage in (*SILENT_OUTAGES, "loading")}
-    silent |= {id_ for id_ in poll.outages if poll.is_busy(id_)}
+    dead = [m for m in poll.masters if poll.is_dead(m.id) and poll.slots.of(m.id)]
+    if not _are_all_queries_rejected(poll) or (poll.slots.of("") and not dead):
+        return dead
+    kinds = (*SILENT_OUTAGES, *BUSY_OUTAGES, "loading")
+    silent = {id_ for id_, outage in poll.outages.items() if outage in kinds}
     return [m for m in poll.masters if m in dead or (m.id in silent and poll.slots.of(m.id))]
 
 
 def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report a cluster that is down, slots that aren't served, and masters that are cut off."""
-    leading = _slot_masters(poll)
     unowned = poll.slots.of("")
-    dead = _unavailable_masters(poll) if _are_all_queries_rejected(poll) else _dead_masters(poll)
+    dead = _unavailable_masters(poll)
     names = tuple(poll.names_of(m.id for m in dead))
     since = min((poll.last_pong_us(m.id) for m in dead), default=0)
     ranges = poll.slots_of(m.id for m in dead)
@@ -101,7 +97,7 @@ def check_rejected_queries(poll: PollResult) -> Iterator[CandidateFinding]:
             replace(_masters_down_finding(poll, dead, []), impact=impact, nodes=names, since=since)
         )
     yield from check_incomplete_slot_tables(poll)
-    for answer in leading:
+    for answer in _slot_masters(poll):
         if answer.refuses_all and answer.own.slots and not lacking_slots(poll, answer):
             impact = f"{poll.name(answer.id)} rejects all queries (CLUSTERDOWN)"
             finding = _diagnose_rejecting_master(poll, answer)
@@ -119,19 +115,15 @@ def _diagnose_rejecting_master(poll: PollResult, answer: RedisNodeAnswers) -> Fi
             return refusal_finding("marks-master-dead", f"it has marked {joined(dead)} as dead")
         return refusal_finding("rejoin-delay", "it waits a few seconds after rejoining")
     successor = {poll.slots.owner[first] for first, _ in answer.own.slots} - {answer.id, ""}
-    leads = f", and {joined(poll.names_of(successor))} took over its slots" if successor else ""
+    takeover = f", and {joined(poll.names_of(successor))} took over its slots" if successor else ""
     cause = "it cannot reach a majority of masters"
-    return refusal_finding("minority-master", f"{cause}{leads}", cause, CHECK_BUS)
+    return refusal_finding("minority-master", f"{cause}{takeover}", cause, CHECK_BUS)
 
 
 def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     """Report masters that have stopped responding. Clients notice this before the other nodes do."""
     group: dict[Outage, list[str]] = {}
-    already_reported = (
-        {m.id for m in _unavailable_masters(poll)}
-        if _are_all_queries_rejected(poll)
-        else {m.id for m in _dead_masters(poll)}
-    )
+    already_reported = {m.id for m in _unavailable_masters(poll)}
     for id_, outage in poll.outages.items():
         if poll.slots.of(id_) and id_ not in already_reported:
             group.setdefault(outage, []).append(id_)
@@ -157,7 +149,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         ranges = poll.slots_of(ids)
         impact = f"{slots_and_verb(ranges, 'is', 'are')} not served"
         certain = outage in ("refused", "wrong-address", *BUSY_OUTAGES)
-        lasts = 0 if certain else LASTS_US // 2
+        min_duration_us = 0 if certain else LASTS_US // 2
         silent = [poll.lines[id_] for id_ in ids if outage in SILENT_OUTAGES and id_ in poll.lines]
         orphans = [
             m
@@ -168,11 +160,10 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
             cause = _forecast_outage(poll, short, orphans)
         start = tuple(poll.names_of(master.id for master in orphans))
         outlook = (
-            "Clients resume when the pause ends"
-            if outage == "paused"
-            else describe_expected_recovery(poll, orphans)
+            SCRIPT_ENDS if outage in BUSY_OUTAGES else describe_expected_recovery(poll, orphans)
         )
-        outlook = SCRIPT_ENDS if outage in BUSY_OUTAGES else outlook
+        if outage == "paused":
+            outlook = "Clients resume when the pause ends"
         finding = Finding(
             "queries-refused", impact, cause, tuple(names), must_start=start, outlook=outlook,
             next_step=OUTAGE_STEPS.get(outage, ""),
@@ -181,7 +172,7 @@ def check_unresponsive_masters(poll: PollResult) -> Iterator[CandidateFinding]:
         finding = attach_recovery_steps(finding, recovery_steps(poll, orphans))
         if unnoticed:
             finding = replace(finding, subcode=f"{finding.subcode}{UNNOTICED}")
-        yield CandidateFinding(finding, lasts)
+        yield CandidateFinding(finding, min_duration_us)
 
 
 def _forecast_outage(poll: PollResult, cause: str, orphans: list[NodesLine]) -> str:
@@ -268,9 +259,8 @@ def _diagnose_down_masters(
             causes.append(rest.cause)
             steps += more_steps
             start += rest.must_start
-        return replace(
-            refusal_finding("address-taken", ", ".join(causes), causes[0]), must_start=start
-        ), steps
+        finding = refusal_finding("address-taken", ", ".join(causes), causes[0])
+        return replace(finding, must_start=start), steps
     clauses = describe_down_nodes(poll, [m.id for m in unavailable])
     over = f" {slots_text(ranges)}" if ranges else ""
     successors = {

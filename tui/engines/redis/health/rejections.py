@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Final
 
 from msgspec.structs import replace
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
 from tui.engines.redis.health.data_loss import parse_key_count
-from tui.engines.redis.replies import calls, count_denied_commands, number
+from tui.engines.redis.replies import InfoFields, client_calls, count_denied_commands, number
 from tui.engines.redis.slots import LASTS_US, PollResult, slots_text
 from tui.view.format import joined, size, with_verb
 
@@ -72,7 +72,7 @@ class PermissionErrorTracker:
     def check(self, poll: PollResult) -> Iterator[CandidateFinding]:
         for node_id, answer in poll.answers.items():
             if answer.own.slots and (denied := count_denied_commands(answer.info)):
-                served = sum(calls(name, value) for name, value in answer.info.items())
+                served = client_calls(answer.info)
                 self._track_denied_commands(node_id, served, denied, poll.at)
         ids = [
             node_id for node_id, at in self._denied_at.items()
@@ -80,8 +80,7 @@ class PermissionErrorTracker:
         ]  # fmt: skip
         if ids:
             names = poll.names_of(ids)
-            ranges = poll.slots_of(ids)
-            impact = f"All queries for {slots_text(ranges)} are rejected (NOPERM)"
+            impact = f"All queries for {slots_text(poll.slots_of(ids))} are rejected (NOPERM)"
             finding = Finding(
                 "queries-refused", impact, "clients lack permission for their commands", tuple(names),
                 next_step=f"see ACL LOG on {names[0]}", subcode="no-permission",
@@ -112,10 +111,8 @@ class WriteErrorTracker:
                 continue
             error, cause = write_error_and_cause(answer.info)
             for recent_error in REFUSALS if not error else ():
-                if (
-                    poll.at - self._rejected_at.get((node_id, recent_error), -REFUSED_US)
-                    < REFUSED_US
-                ):
+                rejected_at = self._rejected_at.get((node_id, recent_error), -REFUSED_US)
+                if poll.at - rejected_at < REFUSED_US:
                     error, cause = recent_error, REFUSALS[recent_error]
             if error in REFUSALS:
                 refusing[node_id] = f"{poll.name(node_id)} {cause} ({error})"
@@ -123,11 +120,10 @@ class WriteErrorTracker:
             elif error:
                 doubtful.append(node_id)
         if refusing:
-            ranges = poll.slots_of(refusing)
-            impact = f"Writes to {slots_text(ranges)} fail"
+            impact = f"Writes to {slots_text(poll.slots_of(refusing))} fail"
             nodes = tuple(poll.names_of(refusing))
             # The `INFO` of a newly promoted replica can be outdated.
-            lasts = LASTS_US if errors == {"READONLY"} else 0
+            min_duration_us = LASTS_US if errors == {"READONLY"} else 0
             causes = list(refusing.values())
             if len(causes) == 1 and errors == {"OOM"}:
                 used, limit = _used_and_max_memory_bytes(poll.answers[next(iter(refusing))].info)
@@ -137,7 +133,7 @@ class WriteErrorTracker:
                 short_cause=causes[0], subcode="-".join(sorted(errors)).lower(),
                 next_step="; ".join(_REMEDIES[error] for error in sorted(errors)),
             )  # fmt: skip
-            yield CandidateFinding(finding, lasts)
+            yield CandidateFinding(finding, min_duration_us)
         for node_id in doubtful:
             name = poll.name(node_id)
             short = "writes fail by default"
@@ -185,17 +181,17 @@ def check_redirects(poll: PollResult) -> Iterator[CandidateFinding]:
         yield CandidateFinding(finding)
 
 
-def _error_count(info: Mapping[str, str], error: str) -> int:
+def _error_count(info: InfoFields, error: str) -> int:
     return number(info.get(f"errorstat_{error}", "").removeprefix("count="))
 
 
-def _used_and_max_memory_bytes(info: Mapping[str, str]) -> tuple[int, int]:
+def _used_and_max_memory_bytes(info: InfoFields) -> tuple[int, int]:
     """Return the memory that counts toward the limit, and `maxmemory`, in bytes."""
     used = number(info.get("used_memory", "")) - number(info.get("mem_not_counted_for_evict", ""))
     return used, number(info.get("maxmemory", ""))
 
 
-def _can_evict(info: Mapping[str, str]) -> bool:
+def _can_evict(info: InfoFields) -> bool:
     """Return whether a full master can evict keys. If its keys aren't reported, assume that it can."""
     keys, policy = parse_key_count(info, 0), info.get("maxmemory_policy", "")
     if policy == "noeviction" or keys is None:
@@ -203,7 +199,7 @@ def _can_evict(info: Mapping[str, str]) -> bool:
     return keys.count > (keys.persistent if policy.startswith("volatile") else 0)
 
 
-def write_error_and_cause(info: Mapping[str, str]) -> tuple[str, str]:
+def write_error_and_cause(info: InfoFields) -> tuple[str, str]:
     """Return the error with which a master rejects writes and its cause, or two empty strings.
 
     The pseudo-error SAVE means that the last save failed, and that it is unknown whether writes are
@@ -235,8 +231,7 @@ def check_paused_writes(poll: PollResult) -> Iterator[CandidateFinding]:
             by_reason.setdefault(answer.info.get("paused_reason", ""), []).append(node_id)
     for reason, ids in by_reason.items():
         names = poll.names_of(ids)
-        ranges = poll.slots_of(ids)
-        impact = f"Writes to {slots_text(ranges)} are paused"
+        impact = f"Writes to {slots_text(poll.slots_of(ids))} are paused"
         cause = f"{reason.replace('_', ' ')} on {joined(names)}"
         finding = Finding("writes-refused", impact, cause, tuple(names), subcode="paused")
         if reason == "client_pause":

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from cluster.values.findings import Finding
-from tui.engines.findings import CandidateFinding
+from tui.engines.findings import CandidateFinding, IsUnsettled
 from tui.engines.redis.health.advice import rejoin_steps, with_steps
 from tui.engines.redis.health.queries import describe_down_nodes
-from tui.engines.redis.replies import NodesLine, number
+from tui.engines.redis.replies import InfoFields, NodesLine, number
 from tui.engines.redis.slots import (
     LASTS_US,
     OUTAGE_TEXT,
@@ -18,7 +18,7 @@ from tui.engines.redis.slots import (
     RedisNodeAnswers,
     slots_and_verb,
 )
-from tui.view.format import joined, with_verb
+from tui.view.format import joined, singular_or_plural, with_verb
 
 LINK_DOWN_S: Final = 5
 """A replica that has been disconnected for longer than this no longer counts as a copy."""
@@ -48,7 +48,7 @@ def is_link_down(answer: RedisNodeAnswers) -> bool | None:
     return True if number(info.get("uptime_in_seconds", "")) >= 2 * LINK_DOWN_S else None
 
 
-def is_replica_paused(info: Mapping[str, str]) -> bool:
+def is_replica_paused(info: InfoFields) -> bool:
     """Return whether `CLIENT PAUSE` keeps a replica from applying its master's writes.
 
     Redis doesn't report the pause. It shows as received data that a blocked client hasn't applied.
@@ -103,7 +103,7 @@ def is_syncing(poll: PollResult, answer: RedisNodeAnswers) -> bool:
 
 def _stalled_replicas(
     poll: PollResult, master: str, replicas: Iterable[NodesLine]
-) -> tuple[list[str], bool]:
+) -> tuple[list[str], IsUnsettled]:
     """Return the running replicas that receive no data from their master. The second return value
     is true if the diagnosis is still uncertain.
     """
@@ -112,8 +112,7 @@ def _stalled_replicas(
     for replica in replicas:
         answer = poll.answers.get(replica.id)
         if answer is None:
-            reported = poll.info_of(master)
-            broken = reported.get("connected_slaves") == "0"
+            broken = poll.info_of(master).get("connected_slaves") == "0"
             uncertain |= broken
         else:
             link = is_link_down(answer)
@@ -141,21 +140,25 @@ def _check_promoted_masters(poll: PollResult) -> Iterator[CandidateFinding]:
     ]  # fmt: skip
     if not dead_masters or not promoted:
         return
-    ranges = poll.slots_of(promoted)
-    impact = f"{slots_and_verb(ranges, 'has', 'have')} one copy left"
-    is_plural = len(dead_masters) > 1
-    causes = describe_down_nodes(poll, dead_masters)
-    cause = f"{', '.join(causes)}, {'their replicas' if is_plural else 'its replica'} took over"
-    nodes = (*poll.names_of(promoted), *poll.names_of(dead_masters))
+    outcome = f"{singular_or_plural(dead_masters, 'its replica', 'their replicas')} took over"
+    yield _last_copy_finding(poll, promoted, dead_masters, outcome, "all-promoted")
+
+
+def _last_copy_finding(
+    poll: PollResult, master_ids: list[str], dead_ids: Collection[str], outcome: str, subcode: str
+) -> CandidateFinding:
+    impact = f"{slots_and_verb(poll.slots_of(master_ids), 'has', 'have')} one copy left"
+    causes = (*describe_down_nodes(poll, dead_ids), outcome)
+    nodes = (*poll.names_of(master_ids), *poll.names_of(dead_ids))
     finding = Finding(
-        "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode="all-promoted"
+        "copies-missing", impact, ", ".join(causes), nodes, short_cause=causes[0], subcode=subcode
     )
-    yield CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_masters)))
+    return CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_ids)))
 
 
 def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> bool:
     """Return whether there is evidence that a master replaced one of `dead_masters`.
-    The result of `find_successors` isn't enough, because it can be a guess.
+    The result of `map_dead_masters_to_successors` isn't enough, because it can be a guess.
     """
     promotion_offset = number(poll.info_of(master).get("second_repl_offset", ""))
     return poll.former_masters.get(master) in dead_masters or promotion_offset > 0
@@ -163,7 +166,7 @@ def _was_promoted(poll: PollResult, master: str, dead_masters: list[str]) -> boo
 
 def _masters_with_guessed_successor(poll: PollResult) -> set[str]:
     """Return the dead masters whose replacement is not known for certain. For these masters,
-    `find_successors` guessed the replacement from the order of events.
+    `map_dead_masters_to_successors` guessed the replacement from the order of events.
     """
     masters = {old for old, new in poll.successors.items() if poll.former_masters.get(new) != old}
     return masters if len(masters) > 1 else set()
@@ -178,18 +181,11 @@ def _check_unreplicated_successors(
     if not successors:
         return
     names = poll.names_of(successors)
-    impact = f"{slots_and_verb(poll.slots_of(successors), 'has', 'have')} one copy left"
-    now = f"{'has' if len(successors) == 1 else 'have'} no other replica"
+    outcome = f"{with_verb(names, 'has', 'have')} no other replica"
     subcode = "several-without-replica"
     if len(successors) == len(dead_masters) and all(_was_promoted(poll, m, []) for m in successors):
-        now, subcode = "took over", "several-promoted"
-    causes = describe_down_nodes(poll, dead_masters)
-    cause = f"{', '.join(causes)}, {joined(names)} {now}"
-    nodes = (*names, *poll.names_of(dead_masters))
-    finding = Finding(
-        "copies-missing", impact, cause, nodes, short_cause=causes[0], subcode=subcode
-    )
-    yield CandidateFinding(with_steps(finding, rejoin_steps(poll, dead_masters)))
+        outcome, subcode = f"{joined(names)} took over", "several-promoted"
+    yield _last_copy_finding(poll, successors, dead_masters, outcome, subcode)
 
 
 def check_replicas(
@@ -208,17 +204,17 @@ def check_replicas(
         replicas = poll.replicas(master.id)
         dead_masters = [old for old, new in poll.successors.items() if new == master.id]
         dead = [r.id for r in replicas if poll.is_dead(r.id)]
-        ended = {
+        failing = {
             r.id: poll.outages[r.id] for r in replicas if r.id in poll.outages and r.id not in dead
         }
-        up = [r for r in replicas if r.id not in dead and r.id not in ended]
+        up = [r for r in replicas if r.id not in dead and r.id not in failing]
         stalled, uncertain = _stalled_replicas(poll, master.id, up)
-        left = 1 + len(replicas) - len(dead) - len(ended) - len(stalled)
+        left = 1 + len(replicas) - len(dead) - len(failing) - len(stalled)
         had = 1 + len(replicas) + len(dead_masters)
         is_explained = master.id in resyncing_masters and not (dead or dead_masters)
         if is_explained or left == had or not (stalled or left == 1):
             continue
-        if not (guessed.isdisjoint(dead_masters) or stalled or dead or ended):
+        if not (guessed.isdisjoint(dead_masters) or stalled or dead or failing):
             alone.append(master.id)
             continue
         subject = slots_and_verb(poll.slots.of(master.id), "has", "have")
@@ -242,13 +238,13 @@ def check_replicas(
         if dead:
             causes += describe_down_nodes(poll, dead)
             subcodes.append("replica-dead")
-        for id_, outage in ended.items():
+        for id_, outage in failing.items():
             causes.append(f"{poll.name(id_)} {OUTAGE_TEXT[outage][0]}")
             subcodes.append(f"replica-{outage}")
         if left == 1 and not stalled and not dead_masters:
             causes.append(f"{name} has no other replica")
-        nodes = (name, *poll.names_of([*stalled, *dead, *ended, *dead_masters]))
-        steps = rejoin_steps(poll, [*dead_masters, *dead, *ended], stalled)
+        nodes = (name, *poll.names_of([*stalled, *dead, *failing, *dead_masters]))
+        steps = rejoin_steps(poll, [*dead_masters, *dead, *failing], stalled)
         finding = Finding(
             "copies-missing", impact, ", ".join(causes), nodes,
             short_cause=short or causes[0], subcode=subcodes[0],

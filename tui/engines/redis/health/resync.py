@@ -8,15 +8,15 @@ disconnected for much longer than one sync takes.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Final
 
 from cluster.values.findings import Finding
 from tui.engines.findings import CandidateFinding
-from tui.engines.redis.replies import number
+from tui.engines.redis.replies import InfoFields, number
 from tui.engines.redis.slots import PollResult, slots_and_verb
-from tui.view.format import joined
+from tui.view.format import with_verb
 
 ATTEMPTS_MIN: Final = 3
 """Number of full syncs that make a loop."""
@@ -95,9 +95,7 @@ class ResyncLoopTracker:
             ]  # fmt: skip
             copies = f"{1 + len(working)} of {1 + len(poll.replicas(master))} copies"
             subject = slots_and_verb(poll.slots.of(master), "has", "have")
-            short = (
-                f"{joined(replicas)} {'keeps' if len(ids) == 1 else 'keep'} restarting a full sync"
-            )
+            short = f"{with_verb(replicas, 'keeps', 'keep')} restarting a full sync"
             finding = Finding(
                 "copies-missing", f"{subject} {copies if working else 'one copy left'}",
                 f"{short} from {name}", (name, *replicas), short_cause=short, subcode="resync-loop",
@@ -106,7 +104,7 @@ class ResyncLoopTracker:
             yield CandidateFinding(finding)
 
 
-def _is_retrying(master: Mapping[str, str], replica: Mapping[str, str], attempts: int) -> bool:
+def _is_retrying(master: InfoFields, replica: InfoFields, attempts: int) -> bool:
     """Return whether the `INFO` fields from a single poll show that a replica is retrying a full
     sync.
 
