@@ -29,17 +29,17 @@ from tui.view.model import ClusterView
 def reschedule(
     patch: pytest.MonkeyPatch, adapter: type[PollingAdapter[Any]], **fields: float
 ) -> None:
-    """Change the schedule of the adapters that are created afterwards."""
+    """Override the polling intervals and timeouts of the adapters that are created afterwards."""
     patch.setattr(adapter, "schedule", replace(adapter.schedule, **fields))
 
 
 def diagnoses_of(view: ClusterView) -> list[str]:
-    """Return the adapter's findings as `CODE/SUBCODE`."""
+    """Return a `CODE/SUBCODE` string for each problem that the adapter reports."""
     return [f"{finding.code}/{finding.subcode}" for finding in view.troubles]
 
 
 class Observation(NamedTuple):
-    """The state of the inspector after a series of polls."""
+    """The cluster state and the health report that result from a series of polls."""
 
     status: Status
     view: ClusterView
@@ -50,7 +50,7 @@ class Observation(NamedTuple):
 
     @property
     def finding(self) -> Finding:
-        """The adapter's most important finding."""
+        """The most severe problem that the adapter reports."""
         return self.view.troubles[0]
 
     @property
@@ -64,7 +64,8 @@ class Observation(NamedTuple):
 
     @property
     def text(self) -> str:
-        """The text of the verdict and of all reasons. Tests search it for names, numbers and
+        """The text of the health summary and of all reported problems. Tests search it for names,
+        numbers and
         commands.
         """
         return "\n".join((self.status.verdict, *(reason.text for reason in self.status.reasons)))
@@ -78,7 +79,9 @@ class Observation(NamedTuple):
         return home.paint(self.scene, width, 24 if width <= 80 else 36).lines()
 
     def diagnosis(self, width: int = 80) -> str:
-        """Return the verdict and the text of the Diagnosis panel, with its wrapped lines joined."""
+        """Return the health summary and the text of the Diagnosis panel, with its wrapped lines
+        joined.
+        """
         lines = self.home(width)
         top = next(y for y, line in enumerate(lines) if "╭ Diagnosis" in line)
         left = lines[top].index("╭ Diagnosis")
@@ -86,8 +89,8 @@ class Observation(NamedTuple):
         return " ".join([lines[1], *(line[left:].strip("│ ") for line in rows)])
 
     def expect(self, diagnosis: str, nodes: str, *data: str, must_start: str = "") -> None:
-        """Assert the first finding's diagnosis and nodes, and that its message contains some
-        values.
+        """Assert that the most severe problem has the given code and nodes, and that its message
+        contains each string in `data`.
         """
         actual = self.diagnoses[0], " ".join(self.finding.nodes), " ".join(self.finding.must_start)
         assert actual == (diagnosis, nodes, must_start), actual
@@ -120,7 +123,7 @@ class Scenario:
         self._cache: dict[str, list[Observation]] = {}
 
     async def run(self, variant: str = "") -> Sequence[Observation]:
-        """Return the observations of a variant, in order."""
+        """Run a variant of the scenario, and return the cluster states that it recorded, in order."""
         if variant not in self._cache:
             with pytest.MonkeyPatch.context() as patch:
                 async with AsyncExitStack() as cleanup:
@@ -130,7 +133,7 @@ class Scenario:
         return self._cache[variant]
 
     async def last(self, variant: str = "") -> Observation:
-        """Return the last observation of a variant."""
+        """Run a variant of the scenario, and return the final cluster state."""
         return (await self.run(variant))[-1]
 
 

@@ -73,7 +73,7 @@ def test_declared_subcodes_occur_in_the_checks_of_the_adapter(module: str) -> No
     literals = [word for source in sources for word in re.findall(r'"([a-z-]+)"', source)]
     for name, subcodes in msgspec.structs.asdict(declared_traits(module)).items():
         if name.endswith("_subcodes"):
-            # Each subcode must occur in the source twice: in the declaration and in a finding.
+            # A declared problem code must also occur where the adapter reports that problem.
             assert [subcode for subcode in subcodes if literals.count(subcode) < 2] == []
 
 
@@ -117,7 +117,8 @@ def test_shared_quorum_check_runs_unless_the_adapter_has_its_own(module: str) ->
 @pytest.mark.parametrize("system", RECORDED)
 def test_recording_without_traits_gets_those_of_its_adapter(system: str) -> None:
     info = declaration(ENGINES[system].adapter)
-    # Earlier releases didn't subtract their own polling from the traffic.
+    # Earlier releases didn't exclude the traffic that polling causes from their metrics, so their
+    # recordings lack this flag.
     expected = info.traits and replace(info.traits, polls_cause_traffic=False)
     assert traits_of({A: NodeView(A, telling=replace(info, traits=None))}) == expected
 

@@ -1,4 +1,4 @@
-"""Tests that hold for every system in the registry."""
+"""Tests that apply to the adapter of every supported external system."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tui.engines.registry import ENGINES
 
 
 def test_no_module_imports_the_package_of_another_system() -> None:
-    """This test covers every adapter, so a new one needs no entry in the import contracts."""
+    """This test covers every adapter, so a new adapter needs no import-linter rule."""
     graph = grimp.build_graph("tui", cache_dir=None)
     for package in {engine.adapter.rpartition(".")[0] for engine in ENGINES.values()}:
         modules = graph.find_descendants(package) | {package}
@@ -16,5 +16,5 @@ def test_no_module_imports_the_package_of_another_system() -> None:
             i for module in modules for i in graph.find_modules_that_directly_import(module)
         }
         # `tui.compat` has the adapters' functions that only earlier releases call.
-        # `tui.sources.beam` polls the nodes of `mix`, which are always Erlang nodes.
+        # `tui.sources.beam` polls the Erlang nodes that the `mix` command starts.
         assert importers <= modules | graph.find_descendants("tui.compat") | {"tui.sources.beam"}

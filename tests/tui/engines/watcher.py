@@ -49,7 +49,9 @@ class Watcher:
             await asyncio.sleep(0.02)
 
     def reports(self, diagnosis: str, *nodes: str) -> bool:
-        """Return whether a finding about the nodes has a `CODE/SUBCODE` that starts with `diagnosis`."""
+        """Return whether the adapter reports a problem on `nodes` whose code starts with
+        `diagnosis`.
+        """
         return any(
             f"{finding.code}/{finding.subcode}".startswith(diagnosis)
             and {*nodes} <= {*finding.nodes}

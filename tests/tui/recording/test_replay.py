@@ -65,13 +65,13 @@ def replay(timeline: Recording) -> MasterlessApp:
 
 
 def live(until: int = DEAD) -> MasterlessApp:
-    """Return a dashboard that receives scripted facts in small batches."""
+    """Return a dashboard that receives scripted cluster events in small batches."""
 
     class Slowly:
         async def run(self, take: FactSink) -> None:
-            told = [fact for fact in story() if fact.at <= until]
-            for start in range(0, len(told), 250):
-                for fact in told[start : start + 250]:
+            events = [fact for fact in story() if fact.at <= until]
+            for start in range(0, len(events), 250):
+                for fact in events[start : start + 250]:
                     take(fact)
                 await asyncio.sleep(0)
             await asyncio.Event().wait()
@@ -213,7 +213,7 @@ async def test_random_keys_do_not_crash_replay_of_a_truncated_recording(path: Pa
 
 
 def slow_to_speak(path: Path) -> Path:
-    """Return a recording that has no drawable view for its first eight seconds."""
+    """Return a recording whose first 8 seconds have too little cluster state to draw a screen."""
     facts = list(story())
     started = facts[0].at - 8 * SECOND
     payload = ProcessObserved(NodeId("n1"), "running", 1, Address("127.0.0.1:1"))

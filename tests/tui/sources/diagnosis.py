@@ -1,4 +1,4 @@
-"""Reads the diagnosis of a polled cluster without looking at any text."""
+"""Helpers that return a cluster's problems as codes, so that tests don't depend on wording."""
 
 from tui.cli.text.status_report import status
 from tui.status.state.agreement import agreement
@@ -10,12 +10,12 @@ def reasons(view, now):
 
 
 def diagnoses(view):
-    """Return the subcode and the nodes of each finding that the adapter reported."""
+    """Return the code and the affected nodes of each problem that the adapter reported."""
     return [(finding.subcode, finding.nodes) for finding in view.troubles]
 
 
 def all_agree(view, now, count):
-    """Return whether exactly `count` nodes report, all agree, and nothing is wrong."""
+    """Return whether exactly `count` nodes respond, agree on the membership and have no problem."""
     views = agreement(view, now)
     return (
         views.all and len(views.observers) == count and not view.troubles and not reasons(view, now)

@@ -1,4 +1,4 @@
-"""Polls of two masters and one replica, during which the master m1 fails."""
+"""Generates poll results for two masters and one replica, in which the master m1 fails."""
 
 from __future__ import annotations
 
@@ -102,7 +102,9 @@ def fallen() -> Story:
 
 
 def replaced() -> Scene:
-    """Advance to one second after the promotion of s1, which m2 learns of after half a second."""
+    """Return the dashboard state 1 second after the replica s1 was promoted. The master m2 learns
+    of the promotion after 0.5 seconds.
+    """
     story = fallen()
     for _ in range(10):
         story.look(DEAD)
@@ -165,7 +167,7 @@ def young_replica() -> Story:
 
 
 def alive_but_refusing() -> Story:
-    """Return the state in which the peers reach m1 again, but the inspector doesn't yet."""
+    """Return the state in which the peers reach m1 again, but polls of m1 still fail."""
     story = fallen()
     story.failure = "refused"
     story.look(DEAD)

@@ -1,4 +1,6 @@
-"""Tests of the live source against fake HTTP APIs: discovery, resumption, loss and silence."""
+"""Tests of streaming events from fake nodes: node discovery, reconnection, lost events and
+unresponsive nodes.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
 class Window:
-    """A fake HTTP API that streams the facts that the test supplies."""
+    """A fake HTTP API that streams the events that the test supplies."""
 
     def __init__(self, name: NodeId) -> None:
         self.name = name
@@ -145,7 +147,7 @@ async def following(*addresses: Address) -> AsyncGenerator[LiveSource]:
 
 
 async def until(source: LiveSource, seen: Callable[[list[Fact]], bool]) -> list[Fact]:
-    """Collect facts from the source until they satisfy the condition."""
+    """Collect events from the source until they satisfy the condition."""
     facts: list[Fact] = []
     async with asyncio.timeout(60):
         while not seen(facts):
@@ -321,19 +323,19 @@ async def test_cluster_snapshot_lists_all_nodes_and_unreachable_addresses() -> N
     async with windows(N1, N2) as (one, two):
         gone = Address("127.0.0.1:1")
         one.known = [(N2, two.address), (N3, gone)]
-        look = await take_cluster_snapshot((one.address,), needs_metrics=False)
-        assert set(look.view.nodes) == {N1, N2, N3}
-        assert look.unreachable == (gone,)
-        assert not look.view.nodes[N3].connected
+        poll = await take_cluster_snapshot((one.address,), needs_metrics=False)
+        assert set(poll.view.nodes) == {N1, N2, N3}
+        assert poll.unreachable == (gone,)
+        assert not poll.view.nodes[N3].connected
 
 
 async def test_cluster_snapshot_can_wait_for_the_first_pulse() -> None:
     async with windows(N1) as (window,):
-        looking = asyncio.create_task(take_cluster_snapshot((window.address,), timeout_s=10))
+        read_only = asyncio.create_task(take_cluster_snapshot((window.address,), timeout_s=10))
         await soon(lambda: bool(window.asked))
         await window.say(NodeStarted("demo", 1, 0), PULSE)
-        look = await looking
-        assert look.view.nodes[N1].view_digest == "v"
+        poll = await read_only
+        assert poll.view.nodes[N1].view_digest == "v"
 
 
 @pytest.mark.wording

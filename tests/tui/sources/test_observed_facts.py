@@ -1,4 +1,6 @@
-"""Tests the facts about an external system's groups, rings, traffic, processes and recovery."""
+"""Tests of the events that describe an external system's groups, rings, traffic, processes and
+recovery.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests that facts from a newer version are decoded as unknown kinds and not counted as lost."""
+"""Tests that events from a newer version are decoded as unknown kinds and not counted as lost."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def fact(payload: Payload) -> Fact:
 
 
 def newer(payload: object) -> bytes:
-    """Return a message with a possibly unknown fact between two known facts."""
+    """Encode three events. The middle event has `payload`, whose type might be unknown."""
     known = fact(NodeStopped("told to"))
     row: list[object] = msgspec.msgpack.decode(msgspec.msgpack.encode(known), type=list[object])
     row[2], row[5] = known.seq + 1, payload

@@ -1,4 +1,4 @@
-"""Pins the verdicts and log lines for polled clusters."""
+"""Tests the exact text of the health summaries and log lines for external clusters."""
 
 import pytest
 from msgspec.structs import replace

@@ -18,7 +18,7 @@ from aiohttp import ClientSession, ClientWebSocketResponse, WSMsgType
 ROOT: Final = Path(__file__).resolve().parents[3]
 ENDS_WITHIN_S: Final = 20.0
 SIZE: Final = (120, 36)
-"""Columns and rows of a viewer."""
+"""The size of the browser's terminal, as (columns, rows)."""
 
 
 class Pages(NamedTuple):
@@ -27,7 +27,7 @@ class Pages(NamedTuple):
     looks: str
     """The read-only URL, with a trailing slash."""
     acts: str
-    """The URL that allows faults, or empty if there is none."""
+    """The URL that lets a viewer inject faults, or empty if there is none."""
 
     @property
     def origin(self) -> str:
@@ -36,7 +36,7 @@ class Pages(NamedTuple):
 
     @property
     def token(self) -> str:
-        """The token that allows faults."""
+        """The token that lets a viewer inject faults."""
         return self.acts.partition("?token=")[2]
 
 
@@ -55,8 +55,8 @@ async def served(*words: str) -> AsyncGenerator[Pages]:
         async with asyncio.timeout(60):
             await process.stdout.readline()
             line = (await process.stdout.readline()).decode()
-        told = line.split()
-        yield Pages(told[2], told[-1] if "?token=" in line else "")
+        fields = line.split()
+        yield Pages(fields[2], fields[-1] if "?token=" in line else "")
     finally:
         if process.returncode is None:
             process.terminate()

@@ -35,7 +35,9 @@ window.text = () => {
   return Array.from({length: kept[0].rows}, line).join("\\n");
 };
 """
-"""Exposes the terminal's text, because the page draws on a canvas and hides its terminal object."""
+"""JavaScript that lets tests read the terminal's text, because the page draws on a canvas and hides
+its terminal object.
+"""
 FITS_THE_WINDOW: Final = """(() => {
   const cells = document.querySelector('.xterm-screen').getBoundingClientRect();
   return cells.bottom <= innerHeight && cells.right <= innerWidth;
@@ -100,7 +102,8 @@ async def it_redraws_when_it_is_resized(page: Page) -> None:
     await page.until(FITS_THE_WINDOW)
     columns, rows = await page.evaluate("window.size()")
     assert columns >= 80
-    # The last row is the footer again, and the indicator is at the new right edge.
+    # After the resize, the footer must be in the last row, and the line with the SIMULATED label
+    # must end at the new right edge.
     await page.until(f"window.text().split('\\n')[{rows - 1}].includes('quit')")
     row = rows - 2 if rows >= TIMELINE_MIN_HEIGHT else 0
     line = f"window.text().split('\\n')[{row}].trimEnd()"
@@ -120,19 +123,19 @@ async def it_is_a_picture(page: Page, path: Path) -> None:
 
 
 async def the_token_lets_a_viewer_act(browser: Browser, pages: Pages, looking: Page) -> None:
-    acting = await look(browser, pages.acts)
-    await acting.press("ArrowDown", "k")
-    await acting.until(shows_alive(2))
+    controlling = await look(browser, pages.acts)
+    await controlling.press("ArrowDown", "k")
+    await controlling.until(shows_alive(2))
     # All viewers share one simulation. A read-only viewer sees the fault but can't undo it.
     await looking.press("1")
     await looking.until(shows_alive(2))
     await looking.press("s")
     await looking.until(shows(TOKEN_REQUIRED_NOTICE))
-    await acting.press("s")
-    await acting.until(shows_alive(3))
-    assert acting.errors == []
-    await acting.press("q")
-    await acting.until("document.body.classList.contains('-closed')")
+    await controlling.press("s")
+    await controlling.until(shows_alive(3))
+    assert controlling.errors == []
+    await controlling.press("q")
+    await controlling.until("document.body.classList.contains('-closed')")
     await looking.until(shows("n1"))
 
 

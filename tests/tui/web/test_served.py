@@ -35,7 +35,7 @@ REFUSED = ('["act", "kill", "n1"]', '["quit"]', "{", '["stdin", "' + "k" * 5_000
 async def page(
     host: str = "127.0.0.1", token: str = ""
 ) -> AsyncGenerator[tuple[Pages, WebServerProcess]]:
-    """Yield a web server whose viewers receive no facts."""
+    """Yield a web server whose viewers receive no cluster events."""
     ends: list[socket.socket] = []
     server = WebServerProcess(
         SiteOptions(0, host, "demo", token), lambda end, _acts: ends.append(end)
@@ -148,8 +148,8 @@ async def test_number_of_viewers_is_limited() -> None:
 async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
     async with served(*WORLD) as pages, ClientSession() as session:
         assert pages.token
-        async with viewer(session, pages) as looking:
-            await looking.until_alive(3)
+        async with viewer(session, pages) as read_only:
+            await read_only.until_alive(3)
             for keys in (
                 "\x1b[B",
                 "k",
@@ -161,30 +161,30 @@ async def test_only_a_viewer_with_the_token_can_inject_faults() -> None:
                 ":add\r",
                 ":isolate n2\r",
             ):
-                await looking.press(keys)
-            await looking.until(TOKEN_REQUIRED_NOTICE)
-            await looking.press(">")
-            await looking.press("b")
+                await read_only.press(keys)
+            await read_only.until(TOKEN_REQUIRED_NOTICE)
+            await read_only.press(">")
+            await read_only.press("b")
             for crafted in MEANINGLESS:
-                await looking.socket.send_str(crafted)
-            await looking.press(":kill n1\r")
+                await read_only.socket.send_str(crafted)
+            await read_only.press(":kill n1\r")
             with suppress(ClientConnectionError):
-                await looking.socket.send_bytes(b"D\x00\x00\x00\x01k")
-            while await looking.read():
+                await read_only.socket.send_bytes(b"D\x00\x00\x00\x01k")
+            while await read_only.read():
                 pass  # The server closes the connection after a binary message.
         for crafted in REFUSED:
-            async with viewer(session, pages) as crafty:
-                await crafty.socket.send_str(crafted)
-                while await crafty.read():
+            async with viewer(session, pages) as sender:
+                await sender.socket.send_str(crafted)
+                while await sender.read():
                     pass
-        async with viewer(session, pages, pages.token) as acting:
+        async with viewer(session, pages, pages.token) as controlling:
             # No fault was injected: all three nodes agree, and n1 is still running.
-            await acting.until_alive(3)
-            await acting.press("\x1b[B")
-            await acting.press("k")
-            await acting.until_alive(2)
-            await acting.press(":start n1\r")
-            await acting.until_alive(3)
+            await controlling.until_alive(3)
+            await controlling.press("\x1b[B")
+            await controlling.press("k")
+            await controlling.until_alive(2)
+            await controlling.press(":start n1\r")
+            await controlling.until_alive(3)
 
 
 @pytest.mark.slow
@@ -192,10 +192,10 @@ async def test_viewers_are_disconnected_when_the_dashboard_exits() -> None:
     async with ClientSession() as session:
         async with served(*WORLD) as pages:
             entered = viewer(session, pages)
-            looking = await entered.__aenter__()
-            await looking.until_alive(3)
+            read_only = await entered.__aenter__()
+            await read_only.until_alive(3)
         async with asyncio.timeout(20):
-            while await looking.read():
+            while await read_only.read():
                 pass
         await entered.__aexit__(None, None, None)
 
@@ -207,6 +207,6 @@ async def test_recording_with_a_non_utf8_name_is_served(tmp_path: Path) -> None:
     async with (
         served("replay", str(strange)) as pages,
         ClientSession() as session,
-        viewer(session, pages) as looking,
+        viewer(session, pages) as read_only,
     ):
-        await looking.until("REPLAY")
+        await read_only.until("REPLAY")

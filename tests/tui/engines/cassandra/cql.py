@@ -42,7 +42,7 @@ async def execute(
 
 
 async def read_tables(servers: Servers, numbers: Iterable[int]) -> dict[str, Any]:
-    """Return the tables of some nodes in the format of a recording."""
+    """Read the system tables of some nodes, in the JSON format that the mock servers replay."""
 
     async def read(number: int) -> tuple[str, dict[str, Any]]:
         async def rows(row: type) -> list[Any]:

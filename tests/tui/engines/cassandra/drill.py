@@ -1,4 +1,6 @@
-"""The steps that the tests perform on real nodes. Each fault is repaired as the findings advise."""
+"""The steps that the tests perform on real nodes. Each fault is repaired by following the adapter's
+advice.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +31,9 @@ TIMEOUTS = (0x1100, 0x1200)
 WITHIN_S = 180
 SCREENSHOT = Path(__file__).parents[4] / "docs" / "images" / "cassandra.svg"
 KEYS = [f"{'größe-' * (number % 7)}{number}é" for number in range(1_000)]
-"""Keys of many lengths. Their bytes above 127 test Cassandra's variant of Murmur3."""
+"""Partition keys of many lengths. They contain non-ASCII bytes, which Cassandra hashes differently
+from standard Murmur3.
+"""
 
 
 class Drill:
@@ -142,7 +146,7 @@ class Drill:
             )
             await self.write("killed")
             await self.record("killed")
-            # A new connection hasn't received the STATUS_CHANGE events about node 4.
+            # A new connection missed the STATUS_CHANGE events, but must still find node 4 down.
             once = await read_cluster(self.address)
             assert [f.nodes for f in once.view.troubles if f.alarm] == [(host(4),)]
             servers.processes[3].send_signal(signal.SIGSTOP)
@@ -175,7 +179,7 @@ class Drill:
             assert failure == (UNAVAILABLE if len(owners - down) < 2 else None)
 
     async def isolate(self) -> None:
-        """Cut one node off, and change the schema without it."""
+        """Partition one node from the cluster, and change the schema on the other nodes."""
         async with watching(self.address) as watcher:
             await self.verify(watcher)
             self.servers.relay.isolated.add(host(2))
@@ -229,7 +233,9 @@ def _marks_down(watcher: Watcher, subject: int, *observers: int) -> bool:
 
 
 async def _expect(watcher: Watcher, subcode: str, *numbers: int) -> Finding:
-    """Wait for a finding about exactly these nodes, and return it."""
+    """Wait until the adapter reports the problem `subcode` for exactly these nodes, and return the
+    report.
+    """
     wanted = subcode, tuple(map(host, numbers))
 
     def matches() -> list[Finding]:

@@ -36,7 +36,7 @@ REGISTER, EVENT, AUTH_RESPONSE, AUTH_SUCCESS = 11, 12, 15, 16
 PASSWORD = "secret"
 GOSSIP = "system_views.gossip_info"
 INBOUND = "system_views.internode_inbound"
-"""The table that a recording may omit if no message has expired."""
+"""The table that counts expired messages. Recorded test data may omit it if the count is 0."""
 
 
 def read_case(name: str) -> dict[str, Any]:
@@ -63,7 +63,7 @@ def result_body(texts: list[bytes]) -> bytes:
 
 
 class Recorded:
-    """A cluster that responds from a recording and is polled in virtual time."""
+    """A mock cluster that replays recorded responses. The adapter polls it with a fake clock."""
 
     def __init__(self, patch: pytest.MonkeyPatch, case: str) -> None:
         self.nodes: dict[str, dict[str, Any]] = {}
@@ -76,7 +76,9 @@ class Recorded:
         self.listed: list[str] = []
         """Additional seed nodes to pass to the adapter, besides the first node."""
         self.errors: dict[str, tuple[int, str]] = {}
-        """The error code and message for a table, or for "login"."""
+        """The error code and message with which queries fail, by table. The key "login" makes the
+        login fail.
+        """
         self.requests: list[tuple[int, bytes]] = []
         """The opcode and body of every request."""
         self.tls: ssl.SSLContext | None = None
@@ -100,8 +102,8 @@ class Recorded:
         self.at += 1_000_000
 
     def load(self, name: str) -> None:
-        case = read_case(name)
-        self.nodes, self.at = case["nodes"], max(self.at, case["at"])
+        recording = read_case(name)
+        self.nodes, self.at = recording["nodes"], max(self.at, recording["at"])
         self._began = self.at
 
     def stop_heartbeat(self, member: str, *nodes: str) -> None:
@@ -116,7 +118,7 @@ class Recorded:
         return self._ports.setdefault(node, free_port())
 
     def push(self, change: str, member: str, *nodes: str) -> None:
-        """Send a STATUS_CHANGE event from some nodes, or from all."""
+        """Send a STATUS_CHANGE event about `member` from `nodes` (default: all nodes)."""
         address = b"\4" + inet_aton("127.0.0.1") + self.port(member).to_bytes(4)
         for writer, node in self._clients.items():
             if not nodes or node in nodes:

@@ -1,4 +1,4 @@
-"""The Cassandra adapter, on the recorded replies of a real cluster."""
+"""Tests of the Cassandra adapter against the recorded replies of a real cluster."""
 
 from __future__ import annotations
 
@@ -151,7 +151,8 @@ async def test_split_is_reported_before_the_failure_detectors_notice() -> None:
     for seen in (split, *worse, await scenarios.recent_split.last()):
         assert seen.diagnoses[0] == "queries-refused/no-quorum"
         assert "links-missing/up-down-differ" in seen.diagnoses
-        # The most severe finding is about the clients of node 1.
+        # The worst problem affects the clients of node 1, so it lists only the nodes that node 1
+        # can't reach.
         assert N1 not in seen.finding.nodes
 
 

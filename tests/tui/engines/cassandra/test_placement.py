@@ -1,4 +1,4 @@
-"""Tokens and replica placement, compared with the driver's independent implementation."""
+"""Tests that tokens and replica placement match those that the Cassandra driver computes."""
 
 from __future__ import annotations
 
@@ -83,7 +83,7 @@ def test_replicas_equal_the_drivers(seed: int) -> None:
         actual = {end: {*owners_of(layout, index)} for index, end in enumerate(layout.ends)}
         assert actual.keys() == {token.value for token in expected}
         # If a node has several tokens, the driver can list it twice and so omit another replica.
-        # Cassandra never does that, so those ranges have no reference.
+        # Cassandra never does that, so the test doesn't compare those ranges.
         reference = {
             token.value: {host.name for host in found}
             for token, found in expected.items()

@@ -1,4 +1,4 @@
-"""The Cassandra adapter on four real nodes."""
+"""Tests of the Cassandra adapter against four real nodes."""
 
 from __future__ import annotations
 

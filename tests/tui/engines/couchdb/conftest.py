@@ -21,7 +21,7 @@ def password(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[FakeCluster]:
-    """A mock cluster. The adapter's grace periods are shortened."""
+    """Yield a mock cluster, and shorten the delays after which the adapter reports a problem."""
     reschedule(monkeypatch, CouchAdapter, retry_s=0.01, patience_s=1.0)
     for name in ("SETTLE_US", "SYNC_US"):
         monkeypatch.setattr(health, name, 50_000)
@@ -41,6 +41,6 @@ def short_timeouts(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 async def inspector(cluster: FakeCluster) -> AsyncIterator[Inspector]:
-    """An inspector of the mock cluster that knows only the address of c1."""
+    """Yield a client that polls the mock cluster, with node c1 as its only seed."""
     async with inspecting(cluster.address()) as running:
         yield running

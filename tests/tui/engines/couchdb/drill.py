@@ -1,4 +1,4 @@
-"""Faults for a real CouchDB cluster, each followed by the repair that the findings advise.
+"""Faults for a real CouchDB cluster, each followed by the repair that the adapter suggests.
 
 The repairs use the procedures in docs/inspect/couchdb.md. After each repair, every copy of every range
 must contain the latest revision of each acknowledged document.
@@ -61,7 +61,9 @@ class Drill:
         return True
 
     async def recovers(self, *nodes: NodeId) -> None:
-        """Wait until the inspector reports that nodes have caught up, and check that it is right."""
+        """Wait until the adapter reports that the replicas on `nodes` have caught up, and then
+        verify that no write is missing.
+        """
         await self.inspector.until(
             lambda seen: (
                 seen.status.fine
@@ -109,7 +111,8 @@ class Drill:
         await self.finds("below-quorum", "not-connected")
         for node in (C1, C3):
             await self.write(node, names(f"split-{node}"))
-            # Different numbers of ranges make the maps differ even within the same second.
+            # Use different shard counts, so that the two shard maps differ even if both databases
+            # are created in the same second.
             await cluster.call(node, "PUT", f"/twice?q={2 if node == C1 else 4}&n=3")
             await self.write(node, names(node), "twice")
         await self.inspector.until(lambda seen: "data-diverges/created-twice" in seen.diagnoses)

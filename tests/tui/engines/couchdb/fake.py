@@ -44,7 +44,7 @@ class FakeNode:
     status: str = "ok"
     maps_uuid: str = "first"
     changes: list[Document] = field(default_factory=list[Document])
-    """The revisions in `_dbs`. The sequence of each is its index plus one."""
+    """The change feed of the `_dbs` database. An entry's sequence number is its index plus 1."""
     documents: dict[str, int | None] = field(default_factory=dict[str, int | None])
     """The document count by shard range, where it isn't the default of 7. None means that the shard
     file is missing.
@@ -63,7 +63,8 @@ class FakeNode:
     """
     logins_hang: bool = False
     packets: int = 0
-    """Number of packets that this node has sent to each peer for the cluster's own work."""
+    """Number of packets that this node has sent to each peer, excluding those that polling causes.
+    """
     requests: list[str] = field(default_factory=list[str])
     anonymous_requests: int = 0
     running: asyncio.Event = field(default_factory=asyncio.Event)
@@ -164,7 +165,7 @@ class FakeCluster:
             case []:
                 return 200, {"name": node.name}
             case ["_system"]:
-                sent = node.packets + 4 * len(node.requests)  # Each login reads `_users`.
+                sent = node.packets + 4 * len(node.requests)  # A login sends 4 packets to peers.
                 counters = {"send_cnt": sent, "send_oct": 100 * sent, "send_pend": 0}
                 peers = dict.fromkeys(node.connected - {node.name}, counters)
                 return 200, RECORDED["system"] | {"distribution": peers, "uptime": int(monotonic())}
@@ -197,7 +198,8 @@ class FakeCluster:
             entry = {"source_seq": node.checkpoint, "target_uuid": node.name}
             histories = ({peer: [entry | {"source_uuid": peer}]} for peer in self.nodes)
             return 200, {"rows": [{"doc": {"history": history}} for history in histories]}
-        # A change of the security object makes `update_seq` exceed the last change.
+        # `update_seq` also counts changes to `_security`, so it can be higher than the sequence
+        # number of the last document change.
         return 200, RECORDED["copy"] | {"uuid": node.name, "doc_count": documents, "update_seq": 8}
 
 

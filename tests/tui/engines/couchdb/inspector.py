@@ -42,12 +42,12 @@ class Inspector:
         return seen
 
     async def settled(self) -> Observation:
-        """Poll as long as `status` would."""
+        """Poll until no problem is awaiting confirmation, as the `status` command does."""
         return await self.until(lambda seen: not seen.poll.unsettled)
 
     async def finds(self, *subcodes: str, within_s: float = 30.0) -> Observation:
-        """Poll until the adapter's findings have exactly the given subcodes, in order. The notices
-        about the setup are ignored.
+        """Poll until the adapter reports exactly the problems with these codes, in order. Notices
+        about an incomplete cluster setup are ignored.
         """
         return await self.until(
             lambda seen: (
@@ -73,7 +73,7 @@ class Inspector:
 
 
 def alarms(seen: Observation) -> list[str]:
-    """Return the subcodes of the adapter's alarms."""
+    """Return the code of each reported problem that makes the `status` command fail."""
     return [finding.subcode for finding in seen.poll.findings if finding.alarm]
 
 

@@ -188,5 +188,5 @@ async def test_dead_member_on_a_shared_host_explains_a_silent_address(cluster: F
     async with inspecting(cluster.address(C1, C2, C3, C4, C5)) as inspector:
         seen = await inspector.settled()
     assert alarms(seen) == ["idle-member-down"]
-    with pytest.raises(ValueError, match="c5@127"):  # The host is ambiguous.
+    with pytest.raises(ValueError, match="c5@127"):  # Two nodes share this host.
         prediction(seen.view, seen.poll.at, ["127.0.0.11"])

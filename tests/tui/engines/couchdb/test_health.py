@@ -1,4 +1,4 @@
-"""The findings and recovery stages of the CouchDB adapter, against a mock cluster."""
+"""Tests of the problems and recovery progress that the CouchDB adapter reports for a mock cluster."""
 
 from __future__ import annotations
 

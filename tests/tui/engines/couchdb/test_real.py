@@ -1,4 +1,4 @@
-"""The CouchDB adapter against real nodes."""
+"""Tests of the CouchDB adapter against real nodes."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ async def test_advice_repairs_each_fault_and_loses_no_document(tmp_path: Path) -
     received = cluster.logged_requests("monitor")
     assert [r for r in received if not any(re.fullmatch(p, r) for p in ALLOWED)] == []
     unused = [p for p in ALLOWED if not any(re.fullmatch(p, r) for r in received)]
-    assert all("_nodes" in pattern for pattern in unused)  # The cluster has no placement.
+    assert all("_nodes" in pattern for pattern in unused)  # Only zone placement reads `_nodes`.
 
 
 async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -49,7 +49,7 @@ async def test_key_lookup_logins_and_tls(tmp_path: Path, monkeypatch: pytest.Mon
                 lambda s: any(len(r.layout.ends) == 9 for r in s.view.observed.rings), 90
             )
             await inspector.finds()
-            seen = await inspector.until(lambda s: len(s.poll.rows) == 4)  # Replies can be late.
+            seen = await inspector.until(lambda s: len(s.poll.rows) == 4)  # Wait for all 4 nodes.
         assert (len(seen.poll.rows), seen.poll.skipped_checks) == (4, ())
         for database in ("quiz", "parts"):
             layout = seen.poll.rows[C1].rings[database]

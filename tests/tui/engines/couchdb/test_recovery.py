@@ -1,4 +1,6 @@
-"""The catch-up of copies and the advice during a recovery, against a mock cluster."""
+"""Tests of the replication progress and the advice that are reported while a mock CouchDB cluster
+recovers.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,7 @@ async def test_replacement_is_advised_one_step_at_a_time(
     assert ("wait" in next_step(seen), "7 documents" in seen.finding.cause) == (True, True)
 
     new.documents.clear()
-    new.checkpoint = 3  # Equal counts don't prove that the updates have arrived.
+    new.checkpoint = 3  # The document counts now match, but replication is still behind.
     await assert_not_done(inspector, C5)
     new.checkpoint = 7
     assert stages(await inspector.advises(LEAVE_MAINTENANCE), C5) == {CATCH_UP: "done"}

@@ -1,4 +1,4 @@
-"""The requests that the CouchDB adapter sends: their kinds, their number and their credentials."""
+"""Tests of which requests the CouchDB adapter sends, how many, and with which credentials."""
 
 from __future__ import annotations
 

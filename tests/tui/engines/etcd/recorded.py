@@ -38,7 +38,7 @@ def read_case(name: str) -> Answers:
 
 
 class Recorded:
-    """A cluster that responds from a file and is polled in virtual time."""
+    """A mock cluster that replays recorded responses. The adapter polls it with a fake clock."""
 
     def __init__(self, patch: pytest.MonkeyPatch, name: str) -> None:
         self.answers = read_case(name)
@@ -49,19 +49,21 @@ class Recorded:
         self.slow: dict[str, float] = {}
         """The delay of each response in seconds, by request path."""
         self.paused: set[str] = set()
-        """Recorded ports that accept connections but never respond."""
+        """The ports of the members that accept connections but never respond."""
         self.leaderless: set[str] = set()
-        """Recorded ports that reject a login and block every request that has a token."""
+        """The ports of the members without a leader, which reject logins and block authenticated
+        requests.
+        """
         self.at = START
         self.observations: list[Observation] = []
         self.view = ClusterView()
         self.unsettled = False
         self._ports: dict[str, int] = {}
-        """The actual address of each recorded port."""
+        """The port on which the mock server listens, for each port in the recorded data."""
         self._sites: dict[str, web.AppRunner] = {}
         self._differ = PollDiffer(1)
         self.named = [next(iter(self.answers))]
-        """The recorded ports that are listed in the adapter's address."""
+        """The ports of the members that the adapter gets as seeds."""
         self.adapter: etcd.EtcdAdapter | None = None
         patch.setattr(etcd.clock, "now", lambda: self.at)
         # Fetch the metrics in every poll, because this interval runs on the real clock.
@@ -73,7 +75,7 @@ class Recorded:
         return self._ports.setdefault(recorded, free_port())
 
     async def play(self, name: str = "") -> None:
-        """Start serving the current responses."""
+        """Start the mock servers. If `name` is given, they replay that recording."""
         self.answers = read_case(name) if name else self.answers
         for port in self.answers.keys() - self._sites.keys():
             runner = web.AppRunner(self._server(port), access_log=None, shutdown_timeout=0.05)
@@ -101,14 +103,14 @@ class Recorded:
                 and request.headers.get("Authorization", "") != self.token
             ):
                 return web.json_response({"message": "etcdserver: invalid auth token"}, status=401)
-            said = self.answers[port].get(request.path)
+            text = self.answers[port].get(request.path)
             # For a range request, a recording stores only the error message, if there was one.
             if request.path == etcd_member.RANGE:
-                body = {"message": said} if said else {"header": {}}
-                return web.json_response(body, status=500 if said else 200)
-            if said is None:
+                body = {"message": text} if text else {"header": {}}
+                return web.json_response(body, status=500 if text else 200)
+            if text is None:
                 return web.Response(status=404)
-            places = re.sub(r"127\.0\.0\.1:(\d+)", lambda m: f"127.0.0.1:{self.port(m[1])}", said)
+            places = re.sub(r"127\.0\.0\.1:(\d+)", lambda m: f"127.0.0.1:{self.port(m[1])}", text)
             return web.Response(text=places)
 
         app = web.Application()
@@ -159,12 +161,12 @@ def record(ports: list[str]) -> Answers:
                 with urlopen(
                     Request(f"http://127.0.0.1:{port}{path}", data=body), timeout=9
                 ) as reply:
-                    said = reply.read().decode()
+                    text = reply.read().decode()
             # A member that waits for a quorum accepts connections, but doesn't respond.
             except OSError:
                 continue
-            kept = [line for line in said.splitlines() if is_wanted_metric(line)]
-            found[port][path] = "\n".join(kept) if body is None else said
+            kept = [line for line in text.splitlines() if is_wanted_metric(line)]
+            found[port][path] = "\n".join(kept) if body is None else text
     return found
 
 

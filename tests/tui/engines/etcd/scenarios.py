@@ -48,8 +48,8 @@ def elect(cluster: Recorded, port: str, term: int) -> None:
     """Make all members report this member as the leader."""
     leader = id_of(cluster, port)
     for answer in cluster.answers.values():
-        said = re.sub(r'"leader":"\d+"', f'"leader":"{leader}"', answer[etcd_member.STATUS])
-        answer[etcd_member.STATUS] = re.sub(r'"raftTerm":"\d+"', f'"raftTerm":"{term}"', said)
+        text = re.sub(r'"leader":"\d+"', f'"leader":"{leader}"', answer[etcd_member.STATUS])
+        answer[etcd_member.STATUS] = re.sub(r'"raftTerm":"\d+"', f'"raftTerm":"{term}"', text)
 
 
 def kill(cluster: Recorded, port: str) -> None:
@@ -225,9 +225,9 @@ async def members_fall_behind(session: Session) -> None:
     cluster = play(session, "quiet")
 
     def write(port: str, index: int) -> None:
-        said = cluster.answers[port][etcd_member.STATUS]
+        text = cluster.answers[port][etcd_member.STATUS]
         cluster.answers[port][etcd_member.STATUS] = re.sub(
-            r'(raft(?:Applied)?Index":)"\d+"', rf'\g<1>"{index}"', said
+            r'(raft(?:Applied)?Index":)"\d+"', rf'\g<1>"{index}"', text
         )
 
     for second in range(8):

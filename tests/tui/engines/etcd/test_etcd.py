@@ -1,4 +1,4 @@
-"""Tests of the verdicts for etcd clusters, with recorded responses and with real members."""
+"""Tests of the health checks for etcd clusters, with recorded responses and with real members."""
 
 from __future__ import annotations
 

@@ -76,7 +76,7 @@ def read_case(name: str) -> dict[str, Answers]:
 
 
 class Recorded:
-    """A cluster that responds from a file and is polled in virtual time."""
+    """A mock cluster that replays recorded responses. The adapter polls it with a fake clock."""
 
     def __init__(self, patch: pytest.MonkeyPatch, name: str, *seeds: int) -> None:
         self.at = START
@@ -86,7 +86,8 @@ class Recorded:
         self._differ = PollDiffer(1)
 
         self.failing: dict[int, Exception] = {}
-        """The result of a request, by port, for nodes that accept connections but fail."""
+        """The exception that requests raise, by port, for nodes that accept connections but fail.
+        """
 
         self.paused: set[int] = set()
         """Failing nodes that time out on polls but still respond to their peers."""
@@ -135,7 +136,7 @@ class Recorded:
         self.adapter = redis.open_engine("redis", ",".join(f"127.0.0.1:{p}" for p in ports), None)
 
     def play(self, name: str) -> None:
-        """Replace the current responses."""
+        """Make the nodes respond from the recording `name`."""
         self.answers = read_case(name)
 
     def _answer(self, address: str, asked: str) -> object:
@@ -162,7 +163,9 @@ class Recorded:
         """Poll ten times per second for the given time, and return the status."""
         for _ in range(max(1, round(seconds * 10))):
             self.at += 100_000
-            stuck = {port for port, why in self.failing.items() if isinstance(why, TimeoutError)}
+            stuck = {
+                port for port, reason in self.failing.items() if isinstance(reason, TimeoutError)
+            }
             self._stuck = {p: self._stuck.get(p, self.at) for p in stuck - self.paused}
             self._poll = await self.adapter.look(100_000)
             self.view = fold(self.view, self._differ.diff(self._poll))
@@ -204,11 +207,11 @@ def record(ports: Sequence[str]) -> str:
 
     for port in ports:
         now = clock.now() // 1_000
-        told = say(port, "CLUSTER", "NODES")
-        if not told:
+        output = say(port, "CLUSTER", "NODES")
+        if not output:
             continue
         lines.append(f"[{port}]")
-        for line in told:
+        for line in output:
             words = line.split()
             words[4:6] = [f"NOW-{max(0, now - int(w))}" if int(w) else "0" for w in words[4:6]]
             lines.append(" ".join(words))

@@ -89,10 +89,10 @@ class Servers:
     def say(self, port: int, *words: str) -> str:
         """Send a command to a server."""
         assert CLI is not None
-        told = subprocess.run(
+        result = subprocess.run(
             [CLI, "-p", str(port), *words], capture_output=True, text=True, timeout=PATIENCE_S
         )
-        return told.stdout.strip()
+        return result.stdout.strip()
 
     def id(self, port: int) -> str:
         """Return the cluster node ID of a server."""

@@ -1,4 +1,6 @@
-"""Tests of what polling costs a Redis Cluster, and of how precisely it times a failover."""
+"""Tests of the load that polling puts on a Redis Cluster, and of the precision of the reported
+failover time.
+"""
 
 from __future__ import annotations
 

@@ -118,7 +118,7 @@ class Scripted:
         self.orders.append(order)
         if order in self.lists:
             return resp(self.lists[order])
-        said = {
+        responses = {
             "AUTH": "",
             "CLUSTER NODES": self.nodes.replace("PORT", str(self.port)),
             "INFO": self.info,
@@ -128,9 +128,9 @@ class Scripted:
             return b"+OK\r\n"
         if order == "CLUSTER COUNT-FAILURE-REPORTS":
             return b":1\r\n"
-        if said is None:
+        if responses is None:
             return b"-ERR unknown command\r\n"
-        return f"${len(said.encode())}\r\n{said}\r\n".encode()
+        return f"${len(responses.encode())}\r\n{responses}\r\n".encode()
 
 
 OWN = f"{A} 127.0.0.1:PORT@1 myself,master - 0 0 1 connected 0-16383\n"
@@ -145,7 +145,7 @@ async def test_only_allowed_commands_are_sent() -> None:
         for _ in range(3):
             await source.look()
         await source.close()
-        assert set(server.orders) == ALLOWED - {"ACL DRYRUN"}  # Only the default user sends it.
+        assert set(server.orders) == ALLOWED - {"ACL DRYRUN"}  # A named user skips DRYRUN.
         assert not {word for order in ALLOWED for word in order.split()} & CHANGING
 
 
@@ -241,10 +241,10 @@ async def test_error_reply_is_stripped_of_control_characters() -> None:
         server.raw = b"-ERR \x1b]0;pwned\x07\x1b[2JBOO\r\n"
         source = ExternalClusterSource(f"redis://127.0.0.1:{server.port}")
         assert await source.look() == []
-        said = source.error
+        responses = source.error
         await source.close()
-    assert "BOO" in said
-    assert said.isprintable()
+    assert "BOO" in responses
+    assert responses.isprintable()
 
 
 async def test_invalid_host_name_is_unreachable() -> None:
@@ -268,24 +268,24 @@ async def test_dead_seed_and_unreachable_member_do_not_block_other_nodes() -> No
 
 @pytest.mark.slow
 async def test_forgotten_node_is_no_longer_polled() -> None:
-    async with Scripted() as leaver, Scripted() as stayer:
-        old = f"{B} 127.0.0.1:{leaver.port}@1 slave {A} 0 1795389318793 1 connected\n"
-        leaver.nodes = OWN.replace(A, B)
-        stayer.nodes = OWN + old
-        source = ExternalClusterSource(f"redis://127.0.0.1:{stayer.port}")
+    async with Scripted() as removed, Scripted() as remaining:
+        old = f"{B} 127.0.0.1:{removed.port}@1 slave {A} 0 1795389318793 1 connected\n"
+        removed.nodes = OWN.replace(A, B)
+        remaining.nodes = OWN + old
+        source = ExternalClusterSource(f"redis://127.0.0.1:{remaining.port}")
         await source.look()
-        assert "CLUSTER NODES" in leaver.orders
-        stayer.nodes, leaver.raw = OWN, b"-LOADING for ever\r\n"
+        assert "CLUSTER NODES" in removed.orders
+        remaining.nodes, removed.raw = OWN, b"-LOADING for ever\r\n"
         await source.look()  # The removed node now fails, and no other node lists it.
-        asked = stayer.orders.count("CLUSTER NODES")
-        leaver.orders.clear()
-        leaver.raw = b""
+        asked = remaining.orders.count("CLUSTER NODES")
+        removed.orders.clear()
+        removed.raw = b""
         await asyncio.sleep(0)
         deadline = monotonic() + RedisAdapter.schedule.retry_s + 0.5
         while monotonic() < deadline:
             await source.look()
-        assert stayer.orders.count("CLUSTER NODES") > asked
-        assert not leaver.orders
+        assert remaining.orders.count("CLUSTER NODES") > asked
+        assert not removed.orders
         await source.close()
 
 

@@ -179,9 +179,9 @@ def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> N
         assert not re.search(r"\bsecret\b", done.stdout + done.stderr)
         return done.stdout + done.stderr
 
-    said = json.loads(run("status", address, "--json"))
-    assert (said["fine"], said["agree"], said["ring"]["n"]) == (True, True, 2)
-    assert said["ring"]["partitions"] == 256
+    report = json.loads(run("status", address, "--json"))
+    assert (report["fine"], report["agree"], report["ring"]["n"]) == (True, True, 2)
+    assert report["ring"]["partitions"] == 256
     assert len(json.loads(run("members", address, "--json"))) == 6
     assert "256" in run("ring", address)
     kept = tmp_path / "redis.rec"
@@ -189,7 +189,7 @@ def test_commands_work_against_a_real_cluster(six: Servers, tmp_path: Path) -> N
     assert b"secret" not in kept.read_bytes()
     with Recording(kept) as timeline:
         view = timeline.view_at(timeline.end_us)
-        assert status(view, view.at).verdict == said["verdict"]
+        assert status(view, view.at).verdict == report["verdict"]
         assert sum(node.rule.leads for node in view.nodes.values()) == 3
     run("incidents", address, code=2)
     assert "--password-file" in run("status", address.replace("secret", "wrong"), code=3)

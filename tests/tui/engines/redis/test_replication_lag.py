@@ -32,7 +32,7 @@ MB = 1_000_000
 def words(
     own: NodesLine, known: list[NodesLine] = KNOWN, **stands: ReplicationOffset
 ) -> list[tuple[str, str]]:
-    """Return the detail lines of a node for these replication offsets."""
+    """Return the (label, value) rows that display a node's replication lag for these offsets."""
     held = {name * 40: standing for name, standing in stands.items()}
     return replication_rows(own, known, {k.id: held.get(k.id) for k in known}, NAMES, MB)
 
@@ -42,7 +42,7 @@ def online(offset: int) -> ReplicationOffset:
 
 
 def test_shards_are_read_by_id() -> None:
-    said: list[object] = [
+    text: list[object] = [
         "id",
         A,
         "port",
@@ -65,14 +65,16 @@ def test_shards_are_read_by_id() -> None:
         [],
     ]
     answer: list[object] = [
-        ["slots", [0, 16383], "nodes", [said, other]],
+        ["slots", [0, 16383], "nodes", [text, other]],
         ["slots", [], "nodes", [["id", C]]],
     ]
     assert parse_shard_offsets(answer) == {A: online(50), B: ReplicationOffset("loading", 0)}
 
 
 def test_a_link_counts_when_it_has_something_to_send() -> None:
-    """Valkey 8 reports 48 used bytes for an empty send buffer, so the `events` field decides."""
+    """Valkey 8 reports 48 used bytes for an empty send buffer, so only the `events` field of
+    `CLUSTER LINKS` shows whether data is queued.
+    """
     idle = ["node", A, "events", "r", "send-buffer-allocated", 48, "send-buffer-used", 48]
     busy = ["node", B, "events", "rw", "send-buffer-allocated", 2_048, "send-buffer-used", 99]
     assert parse_send_buffer_sizes([idle, busy, busy]) == {B: 4_096}

@@ -169,7 +169,8 @@ def test_partition_belongs_to_the_master_of_most_of_its_slots() -> None:
     table = build_ring_table(known, named(*known))
     assert (table.slots, table.partitions, table.replicas, table.led) == (SLOTS, 256, 2, True)
     first = [table.members[owners[0]] for owners in table.owners]
-    # r1's 5,461 slots fill 85 partitions and 21 slots of the next. r2 has its other 43 slots.
+    # Slots are displayed in partitions of 64. The 5,461 slots of r1 fill 85 partitions. The next
+    # partition goes to r2, which owns 43 of its slots.
     assert first == ["r1"] * 85 + ["r2"] * 171
     assert {tuple(table.members[o] for o in owners) for owners in table.owners} == {
         ("r1", "r3"),

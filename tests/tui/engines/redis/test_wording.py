@@ -93,12 +93,12 @@ async def test_home_screen(
 
 
 async def test_no_screen_sounds_healthy_during_an_alarm() -> None:
-    for case in outages.RECORDINGS:
-        seen = await outages.recording.last(case)
+    for recording in outages.RECORDINGS:
+        seen = await outages.recording.last(recording)
         if not seen.status.fine:
             screens = "".join((*seen.home(120), *ring.paint(seen.scene, 120, 36).lines()))
-            assert "every copy is where it belongs" not in screens, case
-            assert "Nothing is due" not in screens, case
+            assert "every copy is where it belongs" not in screens, recording
+            assert "Nothing is due" not in screens, recording
 
 
 async def test_overview_forecasts_the_failover_of_a_silent_master() -> None:

@@ -34,11 +34,11 @@ class Agent:
         asked: tuple[str, int] | None = None
         while data := await reader.read(65_536):
             unpacker.feed(data)
-            for thing in unpacker:
-                if asked is None and thing["Command"] in BODIES:
-                    asked = thing["Command"], thing["Seq"]
+            for value in unpacker:
+                if asked is None and value["Command"] in BODIES:
+                    asked = value["Command"], value["Seq"]
                     continue
-                command, seq = asked or (thing["Command"], thing["Seq"])
+                command, seq = asked or (value["Command"], value["Seq"])
                 asked = None
                 writer.write(encode({"Seq": seq, "Error": self.error}))
                 if not self.error:
@@ -46,14 +46,14 @@ class Agent:
 
     def _body(self, command: str) -> bytes:
         if command == "members":
-            said = {
+            responses = {
                 "Status": "alive",
                 "Addr": [127, 0, 0, 1],
                 "Port": 7946,
                 "Tags": {"role": "web"},
             }
             members = [
-                {"Name": n, **said}
+                {"Name": n, **responses}
                 | {"Status": self.states.get(n, "alive"), "Port": self.ports.get(n, 7946)}
                 for n in self.members
             ]
@@ -82,7 +82,7 @@ class Deaf(Agent):
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that were free a moment ago."""
+    """Return `count` ports that are currently unused."""
     sockets = [socket.socket() for _ in range(count)]
     for each in sockets:
         each.bind(("127.0.0.1", 0))

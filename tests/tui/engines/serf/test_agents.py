@@ -35,17 +35,17 @@ from tui.view.model import ClusterView
 @pytest.mark.parametrize("name", ["observer", "lab"])
 async def test_node_with_a_reserved_name_is_still_shown(name: str) -> None:
     async with Agent(name, name, "n2").up() as address:
-        view, _, trouble = await poll_once(address)
-    assert not trouble
+        view, _, error = await poll_once(address)
+    assert not error
     (seen,) = (n for n in view.nodes if n.startswith(f"{name}."))
     assert set(view.nodes[seen].beliefs) == {"n2"}
 
 
 async def test_agent_error_is_stripped_of_control_characters() -> None:
     async with Agent("n1", error="\x1b]0;pwned\x07\x1b[2JBOO\n").up() as address:
-        _, _, trouble = await poll_once(address)
-    assert "BOO" in trouble
-    assert trouble.isprintable()
+        _, _, error = await poll_once(address)
+    assert "BOO" in error
+    assert error.isprintable()
 
 
 @pytest.mark.parametrize("host", ["a..b", ".", "a" * 80])
@@ -89,8 +89,8 @@ async def test_recording_stops_with_an_error_when_its_file_is_replaced(tmp_path:
 async def test_five_thousand_members_are_read_without_a_timeout() -> None:
     members = tuple(f"n{number}" for number in range(1, 5_001))
     async with Agent("n1", *members).up() as address:
-        view, now, trouble = await poll_once(address)
-    assert not trouble
+        view, now, error = await poll_once(address)
+    assert not error
     assert len(view.nodes) == len(members)
     assert agreement(view, now).observers == ("n1",)
     assessment = assess_health(view, now)
@@ -122,8 +122,8 @@ async def test_poll_does_not_wait_for_a_member_that_never_responded(
         monkeypatch.setattr(source, "peers", lambda _reply: [Peer("n2", (stranger,))])
         try:
             for _ in range(3):
-                look = await source.look(250_000)
-                assert (list(look.rows), look.silent) == (["n1"], {})
+                poll = await source.look(250_000)
+                assert (list(poll.rows), poll.silent) == (["n1"], {})
         finally:
             await source.close()
 
@@ -187,7 +187,7 @@ DIAGNOSES = {
     "only one encrypts": (S3_UNLINKED, [("encryption-unexpected", ("s3",))]),
     "duplicate name": (S2_AWAY, [("duplicate-name", ("s2",))]),
 }
-"""The reasons that `status` reports, and the findings of the adapter."""
+"""For each scenario, the problem codes that the `status` command and the adapter must report."""
 
 
 @pytest.mark.parametrize("scenario", CLUSTERS)

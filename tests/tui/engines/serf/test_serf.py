@@ -97,9 +97,9 @@ async def test_killed_agent_is_suspected_and_then_marked_dead_by_all(tmp_path: P
             nonlocal view
             deadline = monotonic() + within_s
             while True:
-                told = source.drain()
-                facts.extend(fact.payload for fact in told)
-                view = fold(view, told)
+                events = source.drain()
+                facts.extend(fact.payload for fact in events)
+                view = fold(view, events)
                 if condition():
                     return
                 assert monotonic() < deadline, f"not seen: {what}; {verdict(view, now()).text}"

@@ -198,7 +198,9 @@ def mutated(rng: Random) -> bytes:
 
 
 def fuzz(seed: int, count: int) -> tuple[int, int]:
-    """Return the numbers of accepted and rejected inputs. Other errors are raised with the seed."""
+    """Return the numbers of accepted and rejected inputs. An unexpected exception includes the
+    random seed.
+    """
     rng = Random(seed)
     fine = 0
     for number in range(count):

@@ -1,4 +1,6 @@
-"""Tests that a logged suspicion ends, although only the suspect logs its refutation."""
+"""Tests that the dashboard stops showing a Serf member as suspected, although the suspecting agent
+never logs that the member has recovered.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pins the text of the Serf adapter's findings and errors."""
+"""Tests the exact text of the problems and errors that the Serf adapter reports."""
 
 import asyncio
 import re
@@ -72,7 +72,7 @@ FINDINGS = {
         }
     ],
 }
-"""The text fields of each scenario's findings, without the empty fields."""
+"""The expected messages for the problems in each scenario. Empty messages are omitted."""
 ERRORS = {
     "port closed": "no Serf agent responds at 127.0.0.1:PORT (Connection refused)",
     "invalid host": "no Serf agent responds at a..b:7 (invalid host name)",
@@ -86,7 +86,7 @@ ERRORS = {
 
 
 def without_ports(text):
-    """Replace the ports that the operating system chose."""
+    """Replace ephemeral port numbers with a placeholder, so that the text is reproducible."""
     return re.sub(r":\d{5}\b", ":PORT", text)
 
 

@@ -1,4 +1,4 @@
-"""Polls of three Erlang nodes whose connections break and are restored."""
+"""Generates poll results for three Erlang nodes whose connections break and are restored."""
 
 from __future__ import annotations
 

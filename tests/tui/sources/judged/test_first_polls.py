@@ -59,7 +59,7 @@ class Scripted:
 
 
 def open_engine(_scheme: str, rest: str, _hear: object) -> Scripted:
-    """Open the adapter, as an engine module does."""
+    """Create the fake adapter. The registry calls this function for `scripted://` addresses."""
     return Scripted(rest)
 
 
@@ -108,7 +108,7 @@ async def test_one_shot_poll_waits_for_a_late_election_or_measurement(
 ) -> None:
     monkeypatch.setattr(foreign, "AGAIN_S", 0.0)
     for most in ("ELECTION_S", "MEASURES_S"):
-        # Use limits that even a busy machine doesn't reach.
+        # Use long timeouts, so that they don't expire on a busy machine.
         monkeypatch.setattr(foreign, most, 60.0)
     _, at_once, _ = await poll_once(f"scripted://alive,{what}", 0.0)
     view, _, _ = await poll_once(f"scripted://alive,{what}", 1e-9)

@@ -1,4 +1,6 @@
-"""Polls of three members, of which some don't respond although their peers consider them alive."""
+"""Generates poll results for three members, of which some don't respond although their peers
+consider them alive.
+"""
 
 from __future__ import annotations
 
@@ -84,7 +86,7 @@ class Watch:
 
     @property
     def fine(self) -> bool:
-        """Return the exit status that `status` would have."""
+        """Whether the `status` command would report the cluster as healthy."""
         return status(self.view, self.at).fine
 
     def word(self, name: NodeId) -> str:

@@ -1,4 +1,4 @@
-"""Diagnoses of Redis nodes that are running but don't serve some or all clients."""
+"""Tests of the health checks for Redis nodes that are running but don't serve some or all clients."""
 
 from __future__ import annotations
 
@@ -23,7 +23,9 @@ async def test_busy_master_is_reported_at_once_and_while_it_lasts(variant: str) 
 
 
 async def test_busy_master_that_is_marked_dead_is_not_to_be_started() -> None:
-    """During the first five seconds of a script, a node doesn't respond to its peers either."""
+    """A Lua script blocks the cluster bus for its first 5 seconds, so peers can mark a running
+    master as failed.
+    """
     seen = await access.busy_master_marked_dead.last()
     seen.expect(
         "queries-refused/cluster-down-no-candidate-kill-script",

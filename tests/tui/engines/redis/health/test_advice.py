@@ -1,4 +1,6 @@
-"""Runs the commands that the Redis findings suggest against real servers, and checks the result."""
+"""Runs the repair commands that the Redis adapter suggests against real servers, and checks the
+result.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +45,7 @@ def form_cluster(servers: Servers, *options: str) -> int:
 
 
 async def suggested(seen: Watcher, pattern: str) -> re.Match[str]:
-    """Wait until a finding contains advice that matches `pattern`, and return the match."""
+    """Wait until the adapter gives advice that matches `pattern`, and return the match."""
 
     def search() -> re.Match[str] | None:
         return re.search(pattern, " ".join(f"{f.cause} {f.next_step}" for f in seen.view.troubles))

@@ -16,7 +16,7 @@ from tui.engines.poll import Poll
 from tui.engines.redis.pause_probe import KEY_PREFIX
 
 SHARDS = {7801: 7804, 7802: 7805, 7803: 7806}
-"""The replica of each master in the recording `filled`."""
+"""The port of each master's replica, by the master's port, in `cases/filled.txt`."""
 Change = Callable[[Recorded], object]
 
 

@@ -1,4 +1,4 @@
-"""Diagnoses of Redis clusters that have lost keys, or are about to."""
+"""Tests of the health checks for Redis clusters that have lost keys, or are about to."""
 
 from __future__ import annotations
 

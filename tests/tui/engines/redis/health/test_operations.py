@@ -1,4 +1,4 @@
-"""Resharding and failovers, whose steps the nodes of a Redis cluster report at different times."""
+"""Tests of resharding and failovers, during which Redis nodes briefly report different states."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from tui.status.health.verdict import brief_verdict
 
 
 def rewrite(cluster: Recorded, pattern: str, replacement: str, *ports: int) -> None:
-    """Change the views of some nodes, or of all nodes."""
+    """Replace a pattern in the `CLUSTER NODES` output of the nodes on `ports` (default: all)."""
     for address, node in cluster.answers.items():
         if not ports or int(address[-4:]) in ports:
             node.nodes = [re.sub(pattern, replacement, line) for line in node.nodes]
 
 
 def move_slot(cluster: Recorded, *ports: int) -> None:
-    """Move slot 5460 from r7801 to r7802 in the views of these nodes."""
+    """Make these nodes report that slot 5460 has moved from node r7801 to node r7802."""
     rewrite(cluster, " 0-5460", " 0-5459", *ports)
     rewrite(cluster, " 5461-", " 5460-", *ports)
 
@@ -53,7 +53,7 @@ async def test_direction_does_not_depend_on_the_order_of_replies(
     ("sent", "promoted_at", "received", "is_lost"),
     [
         (231, 0, 0, False),  # The replica restarted from its append-only file.
-        (1_000 + 14 * 9_000, 1_000, 0, False),  # An idle master sent pings after the snapshot.
+        (1_000 + 14 * 9_000, 1_000, 0, False),  # The offsets differ only by 14-byte pings.
         (1_000 + 14 * 6, 1_000, 5_000, False),
         (1_231, 1_000, 0, True),
         (231, 0, 5_000, True),

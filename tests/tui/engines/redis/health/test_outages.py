@@ -1,4 +1,4 @@
-"""Diagnoses of Redis clusters in which nodes fail or disagree."""
+"""Tests of the health checks for Redis clusters in which nodes fail or disagree."""
 
 from __future__ import annotations
 
@@ -183,7 +183,9 @@ async def test_master_that_lacks_its_own_slots_is_not_reported_as_cut_off() -> N
 
 @pytest.mark.parametrize("variant", outages.forgotten_master.variants)
 async def test_slots_of_a_forgotten_master_are_not_to_be_reassigned(variant: str) -> None:
-    """`--cluster fix` at a node that doesn't know a master makes that master drop its keys."""
+    """If `redis-cli --cluster fix` runs on a node that has forgotten a master, it reassigns that
+    master's slots, and the master deletes its keys.
+    """
     first, later = await outages.forgotten_master.run(variant)
     first.expect("queries-refused/forgotten-master", "r27121", "CLUSTER MEET 127.0.0.1 27123")
     assert ("10923-16383" in first.finding.impact) == (variant == "partial_coverage")

@@ -1,4 +1,4 @@
-"""Diagnoses of Redis masters that reject or pause writes, and of slots that move."""
+"""Tests of the health checks for rejected writes, paused writes and slot migrations in Redis."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ async def test_one_shot_poll_reports_a_slot_left_open_as_stuck(
     for answers in cluster.answers.values():
         answers.info["cmdstat_migrate"] = "calls=12"
     for _ in range(40):  # `poll_once` makes at most this many polls.
-        told = await cluster.look()
+        report = await cluster.look()
         if not cluster.unsettled:
             break
-    assert told.reasons[0].word == "move-stuck"
+    assert report.reasons[0].word == "move-stuck"

@@ -19,8 +19,8 @@ async def wrong_announced_port(session: Session, seeds: tuple[int, ...]) -> None
 @scenario(script=("SCRIPT KILL",), function=("FUNCTION KILL",))
 async def busy_master(session: Session, order: str) -> None:
     cluster = play(session, "filled")
-    why = f"BUSY Redis is busy running a script. You can only call {order} or SHUTDOWN NOSAVE."
-    cluster.failing[7803] = ErrorReply(why)
+    reason = f"BUSY Redis is busy running a script. You can only call {order} or SHUTDOWN NOSAVE."
+    cluster.failing[7803] = ErrorReply(reason)
     for seconds in (0.1, 40):
         await cluster.look(seconds)
 

@@ -169,7 +169,8 @@ async def master_ignores_snapshot(session: Session) -> None:
 async def cluster_never_held_keys(session: Session) -> None:
     cluster = play(session, "all_emptied")
     for answers in cluster.answers.values():
-        # A replica receives this many bytes if its empty master restarts three times.
+        # 1,064 bytes are only three full syncs of an empty master, so they must not count as
+        # evidence of lost keys.
         answers.info["total_net_repl_input_bytes"] = "1064"
         answers.info["cmdstat_cluster|nodes"] = "calls=1"
     await cluster.look(2)

@@ -90,16 +90,16 @@ def test_derived_round_trip_is_marked_as_estimated() -> None:
 
 
 def test_first_poll_includes_engine_specific_metrics() -> None:
-    told = facts(0.25)
-    assert sum(isinstance(fact.payload, PulseReported) for fact in told) == len(NAMES)
-    view = fold(ClusterView(), told)
+    events = facts(0.25)
+    assert sum(isinstance(fact.payload, PulseReported) for fact in events) == len(NAMES)
+    view = fold(ClusterView(), events)
     assert all(each.extras and each.round_trips for each in view.nodes.values())
 
 
 def test_reported_metric_is_not_listed_as_missing() -> None:
     first = scene_of(1).view
-    told = replace(TELLING, metrics=("keys", "ring", "messages"))
-    nodes = {name: replace(each, telling=told) for name, each in first.nodes.items()}
+    events = replace(TELLING, metrics=("keys", "ring", "messages"))
+    nodes = {name: replace(each, telling=events) for name, each in first.nodes.items()}
     view = replace(first, nodes=nodes)
     assert reports(view, "keys")
     assert not unavailable_reason(view, "ring")
@@ -149,8 +149,8 @@ def dead_before_we_came() -> ClusterView:
 
 @pytest.mark.wording
 def test_silence_that_predates_the_first_poll_has_no_duration() -> None:
-    said = verdict(dead_before_we_came(), START + 1_000).text
-    assert said.startswith("n3 is silent; its peers declared it dead.")
+    text = verdict(dead_before_we_came(), START + 1_000).text
+    assert text.startswith("n3 is silent; its peers declared it dead.")
     later = verdict(scene_of(6, killed_s=3).view, START + 6_000_000).text
     assert later.startswith("n3 has been silent for 3.2 s"), "of this we saw the last answer"
 
@@ -177,8 +177,8 @@ def test_events_from_agent_logs_contain_no_invented_figures() -> None:
         assert word is not None
         fact = Fact(NAMES[0], 1, 1_000 + number, at, at, word.payload, (), "inferred")
         view = fold(view, [fact])
-    told = [event.text for event in view.events if event.at == at]
-    assert sorted(told) == ["got no ack from n3", "suspects n3: no response"]
+    events = [event.text for event in view.events if event.at == at]
+    assert sorted(events) == ["got no ack from n3", "suspects n3: no response"]
 
 
 @pytest.mark.wording
@@ -200,9 +200,9 @@ def test_long_names_leave_room_for_last_heard_times() -> None:
         for name in names
     }
     heard = replace(TELLING, engine="Redis", metrics=("heard", "keys", "operations", "ring"))
-    teller, view = PollDiffer(1), ClusterView()
+    differ, view = PollDiffer(1), ClusterView()
     for at in (START, START + 1_000_000):
-        view = fold(view, teller.diff(Poll(at, 100_000, rows, {}, heard)))
+        view = fold(view, differ.diff(Poll(at, 100_000, rows, {}, heard)))
     scene = Scene(view, START + 1_400_000, source="redis://10.0.0.1:6379")
     shown = text(home.paint(scene, 200, 55))
     assert "last heard" in shown

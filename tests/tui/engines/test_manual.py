@@ -1,4 +1,4 @@
-"""The manual page of each external system lists the findings that its adapter reports."""
+"""Tests that the manual of each external system lists every problem that its adapter reports."""
 
 import re
 from pathlib import Path

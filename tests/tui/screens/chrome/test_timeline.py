@@ -86,7 +86,7 @@ def test_header_shows_the_replay_speed() -> None:
 
 
 def simulated(world: Simulated) -> Scene:
-    """Return a scripted scene that is marked as a simulation."""
+    """Return a fixed dashboard state that is labelled as a simulation."""
     return replace(seen(()), source="sim", simulated=world, live=True)
 
 
@@ -140,8 +140,8 @@ def test_simulation_is_never_labelled_live_and_can_pause_unless_rewinding(width:
     for world in WORLDS.values():
         scene = simulated(world)
         assert not any("LIVE" in line for line in paint_home(scene, width, 24).lines())
-        said = "".join(part[0] for part in build_footer_parts(scene, "home", width))
+        text = "".join(part[0] for part in build_footer_parts(scene, "home", width))
         offered = "space run" if world.paused else "space freeze"
-        assert (offered in said) == (world.rewind_progress < 0), (
+        assert (offered in text) == (world.rewind_progress < 0), (
             "while it goes back nobody turns it"
         )
