@@ -17,8 +17,9 @@ from cluster.lab.lab_facts import LabError
 from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultOrder, describe_link
 from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
-from tui.dashboard.state import DashboardState
+from tui.dashboard.state import DashboardState, UserMessage
 from tui.keys import is_isolated
+from tui.view.format import capitalized
 from tui.view.model import ClusterView
 
 WAITING_MAX: Final = 4
@@ -40,6 +41,7 @@ _IN_PROGRESS: Final = {
     "slow": "delaying the packets of {}",
 }
 """The notices of faults that are being injected, where they differ from `Fault.progress_text`."""
+InjectionCall = Callable[[], Awaitable[UserMessage]]
 
 
 class FaultInjector(Protocol):
@@ -76,7 +78,7 @@ class FaultQueue:
         """The notice that is shown if there is no injector."""
         self._needs_confirmation = needs_confirmation
         self._shows_past = shows_past
-        self._unconfirmed: tuple[str, Callable[[], Awaitable[str]]] | None = None
+        self._unconfirmed: tuple[str, InjectionCall] | None = None
         """The notice and the action of the fault that awaits confirmation."""
         self._show_notice = show_notice
         self._report_result = report_result
@@ -152,7 +154,7 @@ class FaultQueue:
                 _progress_notice(fault, view, targets), lambda: injector.inject(order, *targets)
             )
 
-    def _begin(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+    def _begin(self, notice: str, action: InjectionCall) -> None:
         """Start injecting a fault. If the dashboard didn't start the cluster, ask the user for
         confirmation first.
         """
@@ -165,9 +167,11 @@ class FaultQueue:
         else:
             self._start(notice, action)
 
-    def _start(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+    def _start(self, notice: str, action: InjectionCall) -> None:
         self._show_notice(notice)
-        self._track_task(asyncio.create_task(self._run_injection(notice, action)))
+        task = asyncio.create_task(self._run_injection(notice, action))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     @property
     def exit_notice(self) -> str:
@@ -176,7 +180,7 @@ class FaultQueue:
             return STOPPING
         return "Healing the links that this dashboard cut…" if self._has_injected else DISCONNECTING
 
-    async def _run_injection(self, notice: str, action: Callable[[], Awaitable[str]]) -> None:
+    async def _run_injection(self, notice: str, action: InjectionCall) -> None:
         self._has_injected = True
         async with self._lock:
             self._show_notice(notice)
@@ -208,10 +212,6 @@ class FaultQueue:
             task.cancel()
         if self.injector is not None:
             await self.injector.stop()
-
-    def _track_task(self, task: asyncio.Task[None]) -> None:
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
 
 def create_fault_queue(state: DashboardState, feed: FactFeed, *, confirm: bool) -> FaultQueue:
@@ -245,5 +245,5 @@ def _progress_notice(fault: Fault, view: ClusterView, nodes: tuple[NodeId, ...])
         notice = _IN_PROGRESS["resume"]
     elif fault.kind == "isolate" and node is not None and is_isolated(view, node.name):
         notice = "healing the links of {}"
-    notice = notice[:1].upper() + notice[1:]
-    return notice.format((" and " if fault.takes == "pair" else ", ").join(nodes)) + "…"
+    separator = " and " if fault.takes == "pair" else ", "
+    return capitalized(notice).format(separator.join(nodes)) + "…"

@@ -295,25 +295,21 @@ class MasterlessApp(App[int]):
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:  # noqa: ARG002
         """Disable the shortcuts while a prompt is open."""
-        return not (
-            self.keys.inspector.is_prompt_open
-            or self.command_line.line
-            or self.faults.awaits_confirmation
-        )
+        return not (self._is_prompt_open() or self.faults.awaits_confirmation)
+
+    def _is_prompt_open(self) -> bool:
+        return self.command_line.line is not None or self.keys.inspector.is_prompt_open
 
     def on_key(self, event: Key) -> None:
         """Pass a key press to the open prompt or confirmation."""
         if self.faults.handle_confirmation(event.key):
             return
+        if event.key == "ctrl+c" and self._is_prompt_open():
+            self.leave()
         if self.command_line.line is not None:
-            if event.key == "ctrl+c":
-                self.leave()
             self.command_line.key(event.key, event.character)
             self.state.dirty = True
-            return
-        if self.keys.inspector.is_prompt_open:
-            if event.key == "ctrl+c":
-                self.leave()
+        elif self.keys.inspector.is_prompt_open:
             entered = self.keys.inspector.seen.typing if event.key in ENTERS else ""
             self.keys.inspector.handle_key(event.key, event.character)
             if entered:
@@ -348,7 +344,7 @@ class MasterlessApp(App[int]):
     def _mouse_enabled(self) -> bool:
         """Return whether the mouse is enabled. It is disabled in a prompt and during shutdown."""
         self.state.dirty = True
-        typing = self.command_line.line is not None or self.keys.inspector.is_prompt_open
+        typing = self._is_prompt_open()
         return not (typing or self.state.closing or self.faults.handle_confirmation(""))
 
     def on_frame_view_resized(self) -> None:

@@ -172,9 +172,8 @@ class CommandLine:
             return
         acting = self._faults.busy or self._faults.awaits_confirmation
         if self._last_notice and not acting and self._state.notice == self._last_notice:
-            self._state.show_notice(
-                ""
-            )  # The previous command's notice must not look like this command's result.
+            # The previous command's notice must not look like this command's result.
+            self._state.show_notice("")
         try:
             if self._truncated:
                 raise InvalidCommandError(TOO_LONG)
@@ -210,11 +209,8 @@ class CommandLine:
             case SetFilter(text):
                 self._set_filter(text)
             case MarkMoment(word):
-                at = (
-                    self._mark_time
-                    if self._mark_time is not None
-                    else self._feed.displayed_moment()[1]
-                )
+                _, displayed_us = self._feed.displayed_moment()
+                at = displayed_us if self._mark_time is None else self._mark_time
                 self._state.show_notice(self._feed.playback.add_mark(at, word))
             case AppearanceOptions():
                 self._host.change_appearance(command)
@@ -232,9 +228,8 @@ class CommandLine:
 
     def _seek_to_time_of_day(self, second: float) -> None:
         now = self._feed.live_time()
-        if notice := self._feed.playback.seek(
-            latest_time_of_day_us(second, now, self._state.zone_us), now
-        ):
+        time_us = latest_time_of_day_us(second, now, self._state.zone_us)
+        if notice := self._feed.playback.seek(time_us, now):
             self._state.show_notice(notice)
 
     def _press(self, action: Action) -> None:

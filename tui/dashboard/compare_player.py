@@ -37,7 +37,7 @@ class CompareError(Exception):
 
 
 class CompareController:
-    """Owns the state of the Compare tab, and calls `changed` after each change."""
+    """Owns the state of the Compare tab, and calls `on_change` after each change."""
 
     def __init__(self, on_change: Callable[[], None], show_notice: Callable[[str], None]) -> None:
         self.state = CompareState()
@@ -68,11 +68,9 @@ class CompareController:
         if self._task is not None:
             self._show_notice(f"Wait until {self.state.playing} has finished.")
             return
-        seed = next_seed(self.state)
+        schedule, seed = self.state.chosen, next_seed(self.state)
         self.state = mark_started(self.state)
-        self._task = asyncio.create_task(
-            self._run_schedule(self.state.chosen, seed), name="compare"
-        )
+        self._task = asyncio.create_task(self._run_schedule(schedule, seed), name="compare")
 
     async def _run_schedule(self, schedule: ScheduleName, seed: int) -> None:
         problem = ""
@@ -107,14 +105,14 @@ async def run_comparison(
     `on_progress` receives the partial result before the first architecture and after each one. Cancelling
     the task stops the worker.
     """
-    make_order, gather = await asyncio.to_thread(_import_comparison_module)
+    make_job, gather = await asyncio.to_thread(_import_comparison_module)
     rows: list[ArchitectureResult] = []
     on_progress(gather(schedule, seed, 0, rows))
     worker = start_worker(ROWS, ArchitectureResult, nice=NICE, quiet=True)
     try:
         for architecture in ARCHITECTURES:
             try:
-                rows.append(await worker.request_async(make_order(schedule, seed, architecture, 0)))
+                rows.append(await worker.request_async(make_job(schedule, seed, architecture, 0)))
             except WorkerDiedError:
                 raise CompareError(f"the simulation worker for {architecture} crashed") from None
             on_progress(gather(schedule, seed, 0, rows))

@@ -259,8 +259,7 @@ class FrameView(Widget):
         self.post_message(self.Resized())
 
     def on_click(self, event: events.Click) -> None:
-        hit = self._frame.click_region_at(event.x, event.y)
-        if hit is not None:
+        if (hit := self._frame.click_region_at(event.x, event.y)) is not None:
             self.post_message(self.Chosen(hit, event.x))
 
     def on_mouse_scroll_down(self, event: events.MouseScrollDown) -> None:

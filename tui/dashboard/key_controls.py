@@ -38,8 +38,8 @@ class KeyControls:
         """Select a stored key for all screens to track."""
         self.followed_key = key
         self.inspector.show_key(key)
-        look = replace(self._state.selection.look, story=None, step=None, only=None)
-        self._state.selection = replace(self._state.selection, partition=None, look=look)
+        trace = replace(self._state.selection.look, story=None, step=None, only=None)
+        self._state.selection = replace(self._state.selection, partition=None, look=trace)
 
     def set_quorums(self, chosen: Quorums) -> None:
         """Set the quorums of the user's later reads and writes, and say what they guarantee."""
@@ -104,8 +104,7 @@ class KeyControls:
         view, shown = self._feed.playback.moment(self._feed.view, now)
         simulation = self._feed.simulation if self._feed.playback.following else None
         speed = simulation.state().speed if simulation else None
-        look = update_saved_traces(
-            self._state.selection.look, view, shown, self.followed_key, speed
-        )
-        if look is not self._state.selection.look:
-            self._state.selection = replace(self._state.selection, look=look)
+        selection = self._state.selection
+        trace = update_saved_traces(selection.look, view, shown, self.followed_key, speed)
+        if trace is not selection.look:
+            self._state.selection = replace(selection, look=trace)

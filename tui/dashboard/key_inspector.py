@@ -48,7 +48,7 @@ _replica_decoder = msgspec.json.Decoder(CopyShown)
 
 class KeyInspector:
     """Manages the Keys tab, which shows the replicas of one key, and its search prompt. The
-    `changed` callback requests a repaint.
+    `on_change` callback requests a repaint.
     """
 
     def __init__(
@@ -164,15 +164,11 @@ class KeyInspector:
         choosing.
         """
         if not self._followed:
-            key = self._default_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
+            from tui.screens.panels.followed import followed_key  # Not needed for the first frame.
+
+            key = followed_key(scene) or next(iter(used_keys(scene.view.trace, 1)), "")
             self.seen = Inspection(key, self.seen.typing, self.seen.why_not)
         self.seen = replace(self.seen, offered=self._recent_keys(), copies=(), readings=())
-
-    @staticmethod
-    def _default_key(scene: Scene) -> str:
-        from tui.screens.panels.followed import followed_key  # Not needed for the first frame.
-
-        return followed_key(scene)
 
     def _cancel_polling(self) -> None:
         if self._task is not None:
@@ -191,9 +187,8 @@ class KeyInspector:
             nodes = [node for node in view.nodes.values() if not node.departed]
             nodes.sort(key=lambda node: node.name not in owners)
             if self._read_replicas is not None:
-                copies = await self._read_replicas(
-                    key, tuple(node.name for node in nodes[:NODES_MAX])
-                )
+                names = tuple(node.name for node in nodes[:NODES_MAX])
+                copies = await self._read_replicas(key, names)
                 self.seen = replace(self.seen, copies=copies)
             else:
                 await self._poll(key, [node for node in nodes if node.window][:NODES_MAX])
@@ -212,12 +207,9 @@ class KeyInspector:
             node = reachable[0]
             # A cluster with a master rejects a read that chooses its own quorum.
             masterless = architecture_of(self._view) == "masterless"
-            quorums = dict.fromkeys(
-                (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
-            )
-            readings = await asyncio.gather(
-                *(_read(node.name, node.window, key, r) for r in quorums)
-            )
+            quorums = (0, 1, node.ring.replicas) if masterless and node.ring else (0,)
+            reads = (_read(node.name, node.window, key, r) for r in dict.fromkeys(quorums))
+            readings = await asyncio.gather(*reads)
         self.seen = replace(self.seen, readings=tuple(readings))
 
 
@@ -233,18 +225,15 @@ async def read_replica(name: NodeId, address: Address, key: str) -> KeyCopy:
 
 
 async def _read(name: NodeId, address: Address, key: str, r: int) -> KeyReadResult:
+    path = key_url_path(key) + (f"?r={r}" if r else "")
     began = clock.now()
     try:
         async with HttpApiClient(address, timeout_s=REQUEST_TIMEOUT_S) as client:
-            reply = await client.send(
-                "GET", key_url_path(key) + (f"?r={r}" if r else ""), headers=UNTRACED
-            )
+            reply = await client.send("GET", path, headers=UNTRACED)
     except HttpApiError:
         return KeyReadResult(name, r, 0, clock.now() - began)
     took = clock.now() - began
     proof = reply.headers.get("X-Masterless-Proof", "{}")
     replicas = tuple(map(NodeId, msgspec.json.decode(proof).get("replicas", ())))
-    detail = ""
-    if reply.status not in (200, 300):
-        detail = str(reply.json().get("detail", ""))
+    detail = "" if reply.status in (200, 300) else str(reply.json().get("detail", ""))
     return KeyReadResult(name, r, reply.status, took, replicas, detail)

@@ -40,20 +40,12 @@ def choose_node(view: ClusterView, now: int, key: str, selected: NodeId | None) 
     Otherwise, prefer a healthy replica of the key, because a replica doesn't have to forward a
     write.
     """
-    running = {
-        name: node
-        for name, node in view.nodes.items()
-        if node.process != "gone" and not node.departed
-    }
+    running = {n.name: n for n in view.nodes.values() if n.process != "gone" and not n.departed}
     if selected in running:
         return selected
     _, _, replicas = locate_key(key, common_ring(view.nodes, now))
     candidates = [name for name in (*replicas, *running) if name in running]
-    healthy = (
-        name
-        for name in candidates
-        if running[name].process != "paused" and not is_isolated(view, name)
-    )
+    healthy = (n for n in candidates if running[n].process != "paused" and not is_isolated(view, n))
     return next(healthy, candidates[0] if candidates else None)
 
 

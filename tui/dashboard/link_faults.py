@@ -11,7 +11,7 @@ from typing import Final
 
 from cluster.lab.lab_facts import LabError
 from cluster.values.faults import ONE_WAY, Direction, FaultOrder, describe_link
-from cluster.values.members import NodeId
+from cluster.values.members import Address, NodeId
 from tui.dashboard.actions import ONLY_CUTS
 from tui.view.model import ClusterView
 
@@ -26,6 +26,7 @@ PROCESS_NOT_CONTROLLED: Final = (
 )
 CutOrders = Mapping[NodeId, tuple[NodeId, ...]]
 """For each node, the peers whose links it must cut or heal."""
+_ActiveCut = tuple[str, CutOrders, Direction]
 
 
 class LinkFaults:
@@ -41,7 +42,7 @@ class LinkFaults:
         """
         self._view = view
         self._undo_hint = undo_hint
-        self._cuts: list[tuple[str, CutOrders, Direction]] = []
+        self._cuts: list[_ActiveCut] = []
         """The description, the orders and the direction of each cut, oldest first."""
         self.unhealed: list[str] = []
         """A message for each cut that could not be healed on exit."""
@@ -86,9 +87,8 @@ class LinkFaults:
         others = self._nodes_outside(side)
         if not side or not others:
             raise LabError("A split needs nodes on both sides.")
-        return await self._cut_between(
-            f"the links between {', '.join(side)} and {', '.join(others)}", side, others
-        )
+        description = f"the links between {', '.join(side)} and {', '.join(others)}"
+        return await self._cut_between(description, side, others)
 
     async def heal(self) -> str:
         """Heal all links, including those that another client cut."""
@@ -147,7 +147,7 @@ class LinkFaults:
         self._cuts = [*self._cuts, (description, orders, direction)][-UNDO_MAX:]
         return f"cut {description}; {self._undo_hint}"
 
-    async def _revert_cut(self, cut: tuple[str, CutOrders, Direction]) -> str:
+    async def _revert_cut(self, cut: _ActiveCut) -> str:
         description, orders, _ = cut
         await self._send_link_requests("heal", orders)
         self._cuts = [other for other in self._cuts if other is not cut]
@@ -168,22 +168,19 @@ class LinkFaults:
         first request that fails.
         """
         nodes = self._view().nodes
-        results = await asyncio.gather(
-            *(
-                self._send_link_request(str(nodes[name].window), kind, peers, direction)
-                for name, peers in link_requests.items()
-            ),
-            return_exceptions=True,
+        requests = (
+            self._send_link_request(nodes[name].window, kind, peers, direction)
+            for name, peers in link_requests.items()
         )
+        results = await asyncio.gather(*requests, return_exceptions=True)
         for name, result in zip(link_requests, results, strict=True):
             if isinstance(result, BaseException) and not ignore_errors:
                 raise LabError(f"The request to {name} failed: {result}") from None
 
     async def _send_link_request(
-        self, address: str, kind: str, peers: tuple[NodeId, ...], direction: Direction
+        self, address: Address, kind: str, peers: tuple[NodeId, ...], direction: Direction
     ) -> None:
         from cluster.api.http_client import HttpApiClient
-        from cluster.values.members import Address
 
-        async with HttpApiClient(Address(address), timeout_s=ORDER_TIMEOUT_S) as client:
+        async with HttpApiClient(address, timeout_s=ORDER_TIMEOUT_S) as client:
             await client.fault(kind, peers=peers, direction=direction)

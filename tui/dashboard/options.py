@@ -20,10 +20,6 @@ from tui.view.model import ClusterView
 from tui.view.stepping import Steppable
 
 
-def _no_error() -> str:
-    return ""
-
-
 class LessonList(Protocol):
     """The tutorial's list of lessons, which the demo shows over its running cluster."""
 
@@ -53,7 +49,7 @@ class DashboardOptions(Struct, frozen=True):
     browser_urls: str = "The browser view is off. Start the dashboard with --serve PORT."
     """The notice with the URLs of the browser view."""
     waiting_message: str = "Waiting for the cluster to report…"
-    connection_error: Callable[[], str] = _no_error
+    connection_error: Callable[[], str] = lambda: ""
     """Returns the reason why no node can be reached, or an empty string."""
     on_view: Callable[[ClusterView], None] | None = None
     """Called with each new view."""

@@ -185,14 +185,10 @@ def only_metrics_changed(painted: ClusterView, view: ClusterView) -> bool:
 
 
 def _is_being_detected(incident: Incident) -> bool:
-    return not incident.ended and (
-        incident.stage("silent").open or incident.stage("suspected").open
-    )
+    is_open = incident.stage("silent").open or incident.stage("suspected").open
+    return is_open and not incident.ended
 
 
 def _stage_times(view: ClusterView) -> list[tuple[int, int, bool]]:
-    return [
-        (stage.began, stage.ended, stage.skipped)
-        for incident in view.incidents
-        for stage in incident.stages
-    ]
+    stages = (stage for incident in view.incidents for stage in incident.stages)
+    return [(stage.began, stage.ended, stage.skipped) for stage in stages]

@@ -34,6 +34,7 @@ from tui.dashboard.state import DashboardState
 from tui.scene import Scene
 
 NO_WAY_BACK: Final = "There is no link to return from. Tab focuses a link, and enter follows it."
+NO_TERM: Final = "This line has no term to explain. Press tab for the next term."
 _PAGED = ("events", "applications", "rooms", "recovery")
 """The screens that PgUp and PgDn scroll. Only the first is a log."""
 
@@ -226,9 +227,7 @@ class LinkNavigator:
             case TermPosition(_, y):
                 nearest = [word for word in self._words if word.y == y]
                 if not nearest:
-                    self._state.show_notice(
-                        "This line has no term to explain. Press tab for the next term."
-                    )
+                    self._state.show_notice(NO_TERM)
                     return
                 self._focus = None
                 self._word = min(nearest, key=lambda w: max(w.x - x, x - w.x - w.width + 1, 0))
@@ -266,8 +265,7 @@ class LinkNavigator:
         if playback.timeline.growing and time_us >= now:
             self._perform("live")
             return
-        notice = playback.seek(time_us, now)
-        if notice:
+        if notice := playback.seek(time_us, now):
             self._state.show_notice(notice)
 
     def _scroll(self, rows: int) -> None:
@@ -302,16 +300,15 @@ class LinkNavigator:
             self._state.show_notice("No key is selected yet. Press / to find a key.")
             return
         selection = self._state.selection
-        look = replace(
-            selection.look, story=None, step=None, only=StoryTopic("operation", key_in_facts(key))
-        )
+        topic = StoryTopic("operation", key_in_facts(key))
+        trace = replace(selection.look, story=None, step=None, only=topic)
         self._push_history("flow")
-        self._state.selection = replace(selection, screen="flow", look=look, help=False)
+        self._state.selection = replace(selection, screen="flow", look=trace, help=False)
 
     def _go_back(self) -> None:
         if not self._trail:
             self._state.show_notice(NO_WAY_BACK)
             return
-        place = self._trail.pop()
-        self._state.selection = replace(place.selection, filter=self._state.selection.filter)
-        self._feed.playback.restore_player(place.player)
+        entry = self._trail.pop()
+        self._state.selection = replace(entry.selection, filter=self._state.selection.filter)
+        self._feed.playback.restore_player(entry.player)

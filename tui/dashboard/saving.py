@@ -38,7 +38,7 @@ class SavingError(Exception):
 
 def create_unique_file(stem: str, extension: str, directory: Path | None = None) -> Path:
     """Create an empty file that only its owner can access, and return its path. The name is
-    `stem.ending`. If that name is taken, a number is added, as in `stem-2.ending`. Raises
+    `stem.extension`. If that name is taken, a number is added, as in `stem-2.extension`. Raises
     SavingError on failure.
     """
     folder = Path.cwd() if directory is None else directory

@@ -72,9 +72,10 @@ def after_key(selection: Selection, action: Action, view: ClusterView, now: int)
     the state unchanged.
     """
     has_stories = selection.screen == "flow" and not (view.observed.links or selection.log)
-    story = _trace_selection_after_shortcut(selection, action, view, now) if has_stories else None
-    if story is not None:
-        return replace(selection, look=story)
+    closes_overlay = action == "back" and (selection.help or selection.filter)
+    is_for_trace = has_stories and not closes_overlay
+    if is_for_trace and (trace := apply_trace_shortcut(selection.look, action, view, now)):
+        return replace(selection, look=trace)
     if action in SCREENS:
         return replace(selection, screen=action, help=False, log=False, scroll=0)
     match action:
@@ -151,8 +152,8 @@ def after_click(selection: Selection, target: str, view: ClusterView) -> Selecti
     """Return the selection after a mouse click. Clicking an already selected node opens its screen,
     and clicking an already selected room or chart deselects it.
     """
-    if (look := apply_trace_click(selection.look, target, view)) is not None:
-        return replace(selection, look=look)
+    if (trace := apply_trace_click(selection.look, target, view)) is not None:
+        return replace(selection, look=trace)
     if target.startswith(APPLICATION):
         return replace(selection, application=target.removeprefix(APPLICATION), scroll=0)
     if target.startswith(ROOM):
@@ -213,17 +214,6 @@ def _adjacent_node(selection: Selection, view: ClusterView, step: int) -> NodeId
     if selection.selected is None or selection.selected not in names:
         return names[0 if step > 0 else -1]
     return names[(names.index(selection.selected) + step) % len(names)]
-
-
-def _trace_selection_after_shortcut(
-    selection: Selection, action: Action, view: ClusterView, now: int
-) -> TraceSelection | None:
-    """Apply a shortcut of the Messages tab, and return the newly selected message sequence and
-    step. Return None for an unrelated shortcut.
-    """
-    if action == "back" and (selection.help or selection.filter):
-        return None
-    return apply_trace_shortcut(selection.look, action, view, now)
 
 
 def _selection_after_escape(selection: Selection) -> Selection:

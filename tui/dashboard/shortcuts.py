@@ -73,11 +73,9 @@ class Shortcuts:
 
     def inject_fault(self, action: Action) -> None:
         """Inject the fault of a keyboard shortcut into the selected node."""
-        selected = (
-            self.state.selection.selected
-            if self.state.selection.selected in self.feed.view.nodes
-            else None
-        )
+        selected = self.state.selection.selected
+        if selected not in self.feed.view.nodes:
+            selected = None
         if action == "start":
             selected = start_target(self.feed.view, selected) or selected
         elif (
@@ -107,9 +105,8 @@ class Shortcuts:
         self.keys.inspector.open_prompt()
 
     def replay_failure(self) -> None:
-        self.state.show_notice(
-            self._replay.start(self.feed.playback, self.feed.view, self.feed.live_time())
-        )
+        notice = self._replay.start(self.feed.playback, self.feed.view, self.feed.live_time())
+        self.state.show_notice(notice)
 
     def open_command_line(self, action: Action) -> None:
         self.command_line.open(action)
@@ -129,12 +126,10 @@ class Shortcuts:
         if screen == "ring" and action in ("left", "right") and not self.feed.view.observed.rings:
             from tui.screens.panels.ring_state import highlighted_partition
 
-            self.state.selection = replace(
-                self.state.selection, partition=highlighted_partition(self.host.displayed_scene())
-            )
-        self.state.selection = after_key(
-            self.state.selection, action, *self.feed.displayed_moment()
-        )
+            partition = highlighted_partition(self.host.displayed_scene())
+            self.state.selection = replace(self.state.selection, partition=partition)
+        view, now = self.feed.displayed_moment()
+        self.state.selection = after_key(self.state.selection, action, view, now)
         if action == "find_anywhere":
             self.find_key()
         elif action == "applications" and self.state.selection.screen != "applications":
