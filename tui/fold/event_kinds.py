@@ -68,15 +68,7 @@ def classify_event(fact: Fact, reporter: NodeView | None) -> EventTopic:
 
 def _membership_event_kind(payload: MemberChanged, reporter: NodeView | None) -> str:
     claim = payload.claim
-    match claim.state:
-        case MemberState.ALIVE:
-            old = reporter.beliefs.get(claim.name) if reporter is not None else None
-            return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
-        case MemberState.SUSPECT:
-            return "suspect"
-        case MemberState.DEAD:
-            return "dead"
-        case MemberState.REMOVED:
-            return "removed"
-        case MemberState.LEFT:
-            return "forgotten" if claim.forgotten else "left"
+    if claim.state is MemberState.ALIVE:
+        old = reporter.beliefs.get(claim.name) if reporter is not None else None
+        return "met" if old is None else "rejoined" if claim.epoch > old.epoch else "alive"
+    return "forgotten" if claim.state is MemberState.LEFT and claim.forgotten else claim.state.word

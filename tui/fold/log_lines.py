@@ -65,8 +65,7 @@ from tui.status.state.legacy_findings import upgrade
 from tui.status.state.placement import partitions_by_node
 from tui.status.state.system import traits_of
 from tui.status.text.event_log import WAYS, fault_sentence, slots_phrase, transport_fault_text
-from tui.status.text.external_systems import trouble_text
-from tui.status.text.finding_text import mid_sentence
+from tui.status.text.finding_text import describe, mid_sentence
 from tui.view.format import Phrase, counted, duration, joined, latency, size
 from tui.view.model import LAB, OBSERVER, Belief
 
@@ -136,11 +135,8 @@ def _describe_member_alive(
 
 
 def describe_missed_probe(payload: ProbeMissed, *_: object) -> Phrase:
-    helpers = (
-        f", and asked {joined(sorted(payload.asked, key=natural_order))} to try"
-        if payload.asked
-        else ""
-    )
+    asked = joined(sorted(payload.asked, key=natural_order))
+    helpers = f", and asked {asked} to try" if payload.asked else ""
     waited = f" within {latency(payload.waited_us)}" if payload.waited_us else ""
     return Phrase(f"got no ack from {payload.target}{waited}{helpers}")
 
@@ -156,11 +152,8 @@ def describe_suspicion(payload: SuspicionRaised, fact: Fact, _: ViewDraft) -> Ph
 
 def describe_confirmation(payload: SuspicionConfirmed, fact: Fact, _: ViewDraft) -> Phrase | None:
     if payload.accuser not in ("", fact.node):
-        timeout = (
-            f", timeout in {duration(payload.deadline - fact.at)}"
-            if payload.deadline > fact.at
-            else ""
-        )
+        remaining_us = payload.deadline - fact.at
+        timeout = f", timeout in {duration(remaining_us)}" if remaining_us > 0 else ""
         return Phrase(
             f"learned that {payload.accuser} also suspects {payload.subject}{timeout}", "warn"
         )
@@ -182,9 +175,8 @@ def describe_health_change(payload: HealthChanged, *_: object) -> Phrase | None:
 def describe_fault_injected(payload: FaultInjected, fact: Fact, before: ViewDraft) -> Phrase:
     if payload.subject == fact.node:
         return Phrase(transport_fault_text(payload), "warn")
-    if (
-        payload.kind == "partition"
-    ):  # The fact names one node of one side, and all nodes of the other.
+    if payload.kind == "partition":
+        # The fact names one node of one side, and all nodes of the other.
         side = [name for name in before.nodes if name not in payload.peers] or [payload.subject]
         return Phrase(f"The network split {joined(side)} from {joined(payload.peers)}", "bad")
     return Phrase(
@@ -234,12 +226,11 @@ def describe_workload_counts(payload: WorkloadCounted, _: Fact, before: ViewDraf
 
 
 def describe_ring_change(payload: RingChanged, fact: Fact, before: ViewDraft) -> Phrase:
+    previous = before.incident_log.lives.node(fact.node)
     if payload.ring.led:
-        return slots_phrase(
-            before.incident_log.lives.node(fact.node).table, payload.ring, fact.node
-        )
+        return slots_phrase(previous.table, payload.ring, fact.node)
     text = f"switched to a ring of {counted(len(payload.ring.members), 'node')}"
-    if before.incident_log.lives.node(fact.node).ring_members == (fact.node,):
+    if previous.ring_members == (fact.node,):
         # A new node starts with a ring of its own, whose partitions have no data to release.
         owned = partitions_by_node(payload.ring).get(fact.node, ())
         return Phrase(f"{text}, in which it owns {counted(len(owned), 'partition')}")
@@ -349,11 +340,8 @@ def describe_hints_expired(payload: HintsExpired, *_: object) -> Phrase:
 
 
 def describe_node_start(payload: NodeStarted, *_: object) -> Phrase:
-    restored = (
-        f", {counted(payload.restored_keys, 'key')} loaded from disk"
-        if payload.restored_keys
-        else ""
-    )
+    keys = payload.restored_keys
+    restored = f", {counted(keys, 'key')} loaded from disk" if keys else ""
     return Phrase(f"started (process {payload.pid}{restored})", "good")
 
 
@@ -403,10 +391,8 @@ def describe_topic_publish(payload: TopicPublished, *_: object) -> Phrase | None
     if payload.number:
         return None
     remote = sum(payload.direct_copies.values())
-    subscribers, sent = (
-        counted(remote + payload.subscribers, "subscriber"),
-        counted(remote, "message"),
-    )
+    subscribers = counted(remote + payload.subscribers, "subscriber")
+    sent = counted(remote, "message")
     return Phrase(f"published to {subscribers} of {payload.topic} separately: {sent} on the wire")
 
 
@@ -467,18 +453,14 @@ def describe_discarded_writes(payload: WritesDiscarded, *_: object) -> Phrase:
 
 
 def describe_name_claim(payload: NameClaimed, *_: object) -> Phrase:
-    above = (
-        f", above {payload.previous_token.node}'s {payload.previous_token.number}"
-        if payload.previous_token.number
-        else ""
-    )
+    previous = payload.previous_token
+    above = f", above {previous.node}'s {previous.number}" if previous.number else ""
     return Phrase(f"claimed {payload.room} with token {payload.token.number}{above}")
 
 
 def describe_name_fenced(payload: NameFenced, *_: object) -> Phrase:
-    holder = (
-        f" of {payload.by.node}" if payload.by.node else ""
-    )  # A node might remember only the number.
+    # A node might remember only the number.
+    holder = f" of {payload.by.node}" if payload.by.node else ""
     newer = f"token {payload.by.number}{holder} is above {payload.token.number}"
     return Phrase(f"is fenced off from {payload.room}: {newer}", "warn")
 
@@ -486,20 +468,15 @@ def describe_name_fenced(payload: NameFenced, *_: object) -> Phrase:
 def describe_room_start(payload: RoomStarted, *_: object) -> Phrase:
     room, took = payload.room, latency(payload.took_us)
     state = f"{size(payload.bytes)} of state" if payload.bytes else "no state"
-    match payload.why:
-        case "opened":
-            text = f"opened {room}"
-        case "crashed":
-            text = f"restarted {room} after a crash, with {state}, in {took}"
-        case "escalated":
-            text = f"restarted {room} and its supervisor, with {state}"
-        case "died":
-            text = f"took over {room}, with {state}, in {took}"
-        case "moved":
-            text = f"received {room}, with {state}, in {took}"
-        case "merged":
-            text = f"merged the instances of {room}, with {state}"
-    return Phrase(text, "good")
+    texts = {
+        "opened": f"opened {room}",
+        "crashed": f"restarted {room} after a crash, with {state}, in {took}",
+        "escalated": f"restarted {room} and its supervisor, with {state}",
+        "died": f"took over {room}, with {state}, in {took}",
+        "moved": f"received {room}, with {state}, in {took}",
+        "merged": f"merged the instances of {room}, with {state}",
+    }
+    return Phrase(texts[payload.why], "good")
 
 
 def describe_room_exit(payload: RoomExited, *_: object) -> Phrase:
@@ -564,15 +541,15 @@ def service_observed(payload: ServiceObserved, _: Fact, before: ViewDraft) -> Ph
     that has ended.
     """
     known = {(t.code, t.nodes) for t in before.troubles}
-    for trouble in payload.findings:
-        if (trouble.code, trouble.nodes) not in known:
-            return Phrase(trouble_text(trouble), "bad" if trouble.alarm else "plain")
+    for finding in payload.findings:
+        if (finding.code, finding.nodes) not in known:
+            return Phrase(describe(finding), "bad" if finding.alarm else "plain")
     now = {(t.code, t.nodes) for t in payload.findings}
-    troubled = {name for t in payload.findings if t.alarm for name in t.nodes}
+    affected = {name for t in payload.findings if t.alarm for name in t.nodes}
     # A problem isn't resolved if the same nodes now have another one.
     resolved = [
         t for t in before.troubles
-        if (t.code, t.nodes) not in now and troubled.isdisjoint(t.nodes)
+        if (t.code, t.nodes) not in now and affected.isdisjoint(t.nodes)
     ]  # fmt: skip
     if traits_of(before.nodes).fixed_owners:  # The problem remains while an owner is down.
         resolved = [t for t in resolved if not _any_marked_dead(before, t.nodes)]

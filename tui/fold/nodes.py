@@ -2,7 +2,7 @@
 
 Each function takes the row before a fact and returns the row after it. A node's facts arrive in
 order, so the latest one wins. Facts from an earlier epoch are filtered out before they get here.
-This module also counts membership opinions, and records when each node was last seen.
+This module also records when each node was last seen.
 """
 
 from __future__ import annotations
@@ -76,6 +76,30 @@ def apply_node_start(node: NodeView, fact: Fact, payload: NodeStarted) -> NodeVi
     )
 
 
+def _with_reported_state(
+    node: NodeView, fact: Fact, report: SnapshotTaken | PulseReported
+) -> NodeView:
+    """Return the row with the fields that both snapshots and periodic reports contain."""
+    return replace(
+        node,
+        incarnation=report.incarnation,
+        keys=report.keys,
+        waiting_on=node.waiting_on if report.receiving else "",
+        hints=report.hints,
+        trees=report.trees,
+        refused_at=fact.at if report.disk_error else node.refused_at,
+        refusal=report.disk_error or node.refusal,
+        disk_full=report.disk_full if report.disk_error else node.disk_full,
+        disk_cause=report.disk_cause if report.disk_error else node.disk_cause,
+        new_disks=report.new_disks,
+        unproven=report.unproven,
+        recent=report.recent,
+        path_problems=report.path_problems,
+        room_code=report.room_code,
+        voting=report.voting,
+    )
+
+
 def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeView:
     beliefs: dict[NodeId, Belief] = {}
     heard: dict[NodeId, int] = {}
@@ -93,18 +117,12 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         if old is not None and (old.state, old.epoch) == (claim.state, claim.epoch):
             beliefs[claim.name] = replace(old, incarnation=claim.incarnation)
             continue
+        since = member.since or fact.at
         beliefs[claim.name] = Belief(
-            claim.state,
-            claim.epoch,
-            claim.incarnation,
-            member.since or fact.at,
-            claim.accuser,
-            "boot",
-            NodeId(""),
+            claim.state, claim.epoch, claim.incarnation, since, claim.accuser, "boot", NodeId("")
         )
     return replace(
-        node,
-        incarnation=payload.incarnation,
+        _with_reported_state(node, fact, payload),
         profile=payload.profile,
         pid=payload.pid,
         gossip=payload.gossip,
@@ -114,35 +132,21 @@ def apply_snapshot(node: NodeView, fact: Fact, payload: SnapshotTaken) -> NodeVi
         heard=heard,
         ring=None if ringless else payload.ring,
         ringless=ringless,
-        keys=payload.keys,
         filling=len(payload.receiving),
         filling_partitions=payload.receiving,
-        waiting_on=node.waiting_on if payload.receiving else "",
         transfers={item.partition: item for item in payload.transfers},
         drain=payload.drain,
         stock=payload.keys_by_partition,
-        hints=payload.hints,
         faults=payload.faults,
         faults_allowed=payload.faults_allowed,
         write_quorum=payload.write_quorum,
         read_quorum=payload.read_quorum,
         departed=departed,
-        trees=payload.trees,
         architecture=payload.architecture,
         rule=payload.followed_master,
         telling=payload.engine_info,
-        refused_at=fact.at if payload.disk_error else node.refused_at,
-        refusal=payload.disk_error or node.refusal,
-        disk_full=payload.disk_full if payload.disk_error else node.disk_full,
-        disk_cause=payload.disk_cause if payload.disk_error else node.disk_cause,
-        new_disks=payload.new_disks,
-        unproven=payload.unproven,
         told_from=fact.at,
         other_secrets=payload.other_secrets,
-        recent=payload.recent,
-        path_problems=payload.path_problems,
-        room_code=payload.room_code,
-        voting=payload.voting,
     )
 
 
@@ -175,19 +179,14 @@ def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> No
     while first < len(samples) and samples[first].at < oldest:
         first += 1
     return replace(
-        node,
-        incarnation=payload.incarnation,
-        keys=payload.keys,
+        _with_reported_state(node, fact, payload),
         filling=payload.receiving,
         filling_partitions=node.filling_partitions if payload.receiving else (),
-        waiting_on=node.waiting_on if payload.receiving else "",
         transfers=node.transfers if payload.receiving else {},
-        hints=payload.hints,
         heard={**node.heard, **payload.last_contact},
         view_digest=payload.view,
         health=payload.health,
         samples=(*samples[first:], sample),
-        trees=payload.trees,
         queue=payload.queue,
         rooms=payload.rooms,
         topics=payload.topics,
@@ -196,16 +195,6 @@ def apply_pulse_report(node: NodeView, fact: Fact, payload: PulseReported) -> No
         extras=payload.extras,
         processes=payload.processes or node.processes,
         applications=payload.applications or node.applications,
-        refused_at=fact.at if payload.disk_error else node.refused_at,
-        refusal=payload.disk_error or node.refusal,
-        disk_full=payload.disk_full if payload.disk_error else node.disk_full,
-        disk_cause=payload.disk_cause if payload.disk_error else node.disk_cause,
-        new_disks=payload.new_disks,
-        unproven=payload.unproven,
-        recent=payload.recent,
-        path_problems=payload.path_problems,
-        room_code=payload.room_code,
-        voting=payload.voting,
     )
 
 
@@ -260,10 +249,10 @@ def apply_suspicion_confirmed(node: NodeView, _: Fact, payload: SuspicionConfirm
 def apply_ring_change(node: NodeView, fact: Fact, payload: RingChanged) -> NodeView:
     if payload.ring.undivided:
         return node
-    gained = _owned_partitions(payload.ring, node.name) - _owned_partitions(node.ring, node.name)
-    waiting = {*node.filling_partitions, *gained} & _owned_partitions(payload.ring, node.name)
-    if not payload.gained:
-        waiting &= set(node.filling_partitions)
+    owned = _owned_partitions(payload.ring, node.name)
+    waiting = owned.intersection(node.filling_partitions)
+    if payload.gained:
+        waiting |= owned - _owned_partitions(node.ring, node.name)
     settled = fact.at - max(node.ring_changed_at, node.started_at) >= RING_SETTLED_US
     return replace(
         node,
@@ -320,12 +309,10 @@ def apply_transfer_progress(node: NodeView, _: Fact, payload: Transferring) -> N
         case TransferWaited():
             node = replace(node, waiting_on=payload.waiting_on)
             new = replace(idle, state="waiting", waiting_on=payload.waiting_on)
-        case TransferStalled():
+        case TransferStalled() | TransferResumed():
             new = replace(idle, state="queued", waiting_on="")
         case TransferCancelled():
             new = replace(idle, state="cancelled", waiting_on="cancelled by the operator")
-        case TransferResumed():
-            new = replace(idle, state="queued", waiting_on="")
     return replace(node, transfers={**node.transfers, partition: new})
 
 

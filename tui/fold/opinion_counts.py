@@ -78,8 +78,7 @@ class MemberStateCounts:
         """Update the counts for all nodes whose views have changed."""
         rows, stale = self._rows, self._rows.written
         if at > self._silent_at:
-            all_names = set(rows)
-            stale = all_names if not self._columns else stale | set(self._live)
+            stale = set(rows) if not self._columns else stale | set(self._live)
         changed: set[NodeId] = set()
         for name in stale & rows.keys():
             row = rows[name]
@@ -110,14 +109,14 @@ class MemberStateCounts:
             return True
         if not self._partial:
             return False
-        outcasts = self.running_but_suspected
-        if self._partial_dissent[0] != outcasts:
-            self._partial_dissent = outcasts, {}
+        suspects = self.running_but_suspected
+        if self._partial_dissent[0] != suspects:
+            self._partial_dissent = suspects, {}
         known = self._partial_dissent[1]
         observers = tuple(name for name in self._rows if name in self._live)
         for name in self._partial:
             if name not in known:
-                known[name] = summarize_opinions(name, self._rows, observers, outcasts).dissent > 0
+                known[name] = summarize_opinions(name, self._rows, observers, suspects).dissent > 0
             if known[name]:
                 return True
         return False
@@ -182,7 +181,9 @@ class MemberStateCounts:
             column = self._columns.get(name)
             if column is not None:
                 if old is not None:
-                    _decrement_count(column, (old.epoch, old.state))
+                    column[old.epoch, old.state] -= 1
+                    if not column[old.epoch, old.state]:
+                        del column[old.epoch, old.state]
                 if new is not None:
                     column[new.epoch, new.state] += 1
                 changed.add(name)
@@ -229,11 +230,3 @@ class MemberStateCounts:
         (self._dissenting.add if dissents else self._dissenting.discard)(name)
         accusers = sum(n for (_, state), n in column.items() if SUSPECT <= state <= REMOVED)
         (self._accused.add if 2 * accusers > voters else self._accused.discard)(name)
-
-
-def _decrement_count(counts: Counter[Value], value: Value) -> None:
-    left = counts[value] - 1
-    if left:
-        counts[value] = left
-    else:
-        del counts[value]

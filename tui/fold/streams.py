@@ -37,27 +37,21 @@ def apply_flow_event(
     A finished pipeline keeps its last measurements until a pipeline with the same name starts.
     """
     old = flows.get(payload.flow)
-    match payload:
-        case FlowStarted(flow, way):
-            fresh = FlowView(flow, way)
-            new = replace(old, way=way) if old is not None and old.running else fresh
-        case FlowStopped(flow, rows):
-            new = old or FlowView(flow)
-            stages = {row.index: _updated_stage(new, fact, row, ended=True) for row in rows}
-            new = replace(new, stages=_sort_stages_by_index(new.stages | stages))
-        case FlowMeasured(flow, way, _, rows):
-            new = old if old is not None and old.running else FlowView(flow, way)
-            stages = {row.index: _updated_stage(new, fact, row, ended=False) for row in rows}
-            new = replace(new, way=way, stages=_sort_stages_by_index(new.stages | stages))
+    if isinstance(payload, FlowStopped):
+        new = old or FlowView(payload.flow)
+    elif old is not None and old.running:
+        new = replace(old, way=payload.way)
+    else:
+        new = FlowView(payload.flow, payload.way)
+    if not isinstance(payload, FlowStarted):
+        ended = isinstance(payload, FlowStopped)
+        stages = {row.index: _updated_stage(new, fact, row, ended=ended) for row in payload.rows}
+        new = replace(new, stages=dict(sorted((new.stages | stages).items())))
     flows = flows | {payload.flow: replace(new, at=max(new.at, fact.at))}
     if len(flows) > FLOWS_MAX:
         oldest = min(flows.values(), key=lambda f: (f.running, f.at, f.name))
-        flows = {name: flow for name, flow in flows.items() if name != oldest.name}
+        del flows[oldest.name]
     return {name: flows[name] for name in sorted(flows)}
-
-
-def _sort_stages_by_index(stages: dict[int, FlowStage]) -> dict[int, FlowStage]:
-    return {index: stages[index] for index in sorted(stages)}
 
 
 def _updated_stage(flow: FlowView, fact: Fact, row: StageRow, *, ended: bool) -> FlowStage:
