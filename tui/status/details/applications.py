@@ -38,10 +38,8 @@ def find_application(node: NodeView, name: str) -> RunningApplication | None:
     started last, which is usually the user's own.
     """
     applications = supervised_applications(node)
-    return next(
-        (application for application in applications if application.name == name),
-        applications[0] if applications else None,
-    )
+    named = (application for application in applications if application.name == name)
+    return next(named, applications[0] if applications else None)
 
 
 def adjacent_application(view: ClusterView, node: NodeId | None, name: str, step: int) -> str:
@@ -79,14 +77,11 @@ def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[Tre
         del path[process.depth :]
         children_by_parent.setdefault(path[-1] if path else TOP, []).append(index)
         path.append(index)
-    children_by_parent = {
-        index: _visible_children(children, processes)
-        for index, children in children_by_parent.items()
-    }
     lines: list[TreeLine] = []
 
     def add_subtree(index: int, branch: str, indent: str) -> None:
-        process, children = processes[index], children_by_parent.get(index, [])
+        process = processes[index]
+        children = _visible_children(children_by_parent.get(index, []), processes)
         lines.append(TreeLine(branch, process))
         more = max(0, process.children - len(children))
         for child in children:
@@ -97,6 +92,6 @@ def supervision_tree_lines(processes: tuple[SupervisedProcess, ...]) -> list[Tre
         if more:
             lines.append(TreeLine(indent + LAST, more=more))
 
-    for index in children_by_parent.get(TOP, []):
+    for index in _visible_children(children_by_parent.get(TOP, []), processes):
         add_subtree(index, "", "")
     return lines

@@ -9,6 +9,7 @@ from __future__ import annotations
 from base64 import b64decode
 from binascii import Error as Base64Error
 from collections import defaultdict
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from msgspec import Struct
@@ -179,10 +180,9 @@ def key_history(copies: tuple[KeyCopy, ...], trace: Trace, key: str, now: int) -
     """Return the known events of a key up to `now`, oldest first."""
     facts = TraceIndex(trace).facts_for_key(key_in_facts(key))
     lines = [_event_for_fact(fact) for fact in facts if fact.at <= now]
-    events = sorted((line for line in lines if line is not None), key=_event_sort_key)[
-        -KEY_EVENTS_MAX:
-    ]
-    return sorted([*_write_history_events(copies), *events], key=_event_sort_key)
+    by_time = attrgetter("at", "node", "dot")
+    events = sorted(filter(None, lines), key=by_time)[-KEY_EVENTS_MAX:]
+    return sorted([*_write_history_events(copies), *events], key=by_time)
 
 
 def key_in_facts(key: str) -> str:
@@ -217,10 +217,6 @@ def used_keys(trace: Trace, limit: int) -> dict[str, UsedKey]:
     return keys
 
 
-def _event_sort_key(line: KeyEvent) -> tuple[int, str, str]:
-    return line.at, line.node, line.dot
-
-
 def count_replaced_values(copies: tuple[KeyCopy, ...]) -> int:
     """Return the number of values that were written to the key but that no replica stores any more."""
     written = sum(merge_causal_contexts(copies).values())
@@ -242,15 +238,10 @@ def _write_history_events(copies: tuple[KeyCopy, ...]) -> list[KeyEvent]:
         replaced_on = [c.node for c in copies
                 if c.held and c.node not in holders and c.held.context.get(dot[0], 0) >= dot[1]]  # fmt: skip
         newer = f", replaced on {listed(replaced_on)}" if replaced_on else ""
-        events.append(
-            KeyEvent(
-                sibling.written_at,
-                NodeId(sibling.replica),
-                f"{value_text(sibling)} stored on {listed(holders)}{newer}",
-                "muted" if replaced_on else "plain",
-                f"{sibling.replica}:{sibling.counter}",
-            )
-        )
+        text = f"{value_text(sibling)} stored on {listed(holders)}{newer}"
+        tone = "muted" if replaced_on else "plain"
+        label = f"{sibling.replica}:{sibling.counter}"
+        events.append(KeyEvent(sibling.written_at, NodeId(sibling.replica), text, tone, label))
     return events
 
 
@@ -270,12 +261,8 @@ def _event_for_fact(fact: Fact) -> KeyEvent | None:
         case OperationFinished(kind=kind, outcome=outcome, replicas=replicas, took_us=took):
             tone: Tone = "plain" if outcome in ("ok", "absent") else "warn"
             acknowledgements = f", acknowledged by {listed(replicas)}" if replicas else ""
-            return KeyEvent(
-                at,
-                node,
-                f"{kind}: {_OUTCOMES.get(outcome, outcome)} after {latency(took)}{acknowledgements}",
-                tone,
-            )
+            text = f"{kind}: {_OUTCOMES.get(outcome, outcome)} after {latency(took)}"
+            return KeyEvent(at, node, text + acknowledgements, tone)
         case SiblingsKept(count=count):
             return KeyEvent(
                 at, node, f"concurrent write: keeps {counted(count, 'sibling')}", "warn"

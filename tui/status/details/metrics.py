@@ -6,12 +6,13 @@ from the merged histograms of all nodes, because a mean or maximum of per-node p
 percentile. Missing data appears as a gap, never as zero.
 
 Repainting a plot takes several milliseconds. Plots on the same screen therefore advance in
-different frames, staggered by their position (`place`).
+different frames, staggered by their position (`plot_index`).
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from itertools import accumulate
 from math import ceil, log
 from operator import attrgetter
 from typing import Final, Literal
@@ -44,10 +45,7 @@ def next_plot(chosen: PlotName | None, step: int) -> PlotName | None:
 
 def plot_for_click_target(target: str) -> PlotName | None:
     """Return the plot that a click target refers to, or None if the target is not a plot."""
-    name = target.removeprefix(PLOT_TARGET_PREFIX)
-    return next(
-        (plot for plot in PLOTS if target.startswith(PLOT_TARGET_PREFIX) and plot == name), None
-    )
+    return next((plot for plot in PLOTS if target == PLOT_TARGET_PREFIX + plot), None)
 
 
 # --- convergence time -----------------------------------------------------------------------------
@@ -204,9 +202,7 @@ def gossip_forecast(nodes: int, peer_count: int, config: MembershipConfig) -> Go
         at_once = config.gossip_period_us // 2
         return GossipForecast((0, *[at_once] * (nodes - 1)), fanout, config.gossip_period_us)
     wait = peer_count * config.gossip_period_us / fanout
-    times = [0.0]
-    for informed in range(1, nodes):
-        times.append(times[-1] + wait / (informed * (nodes - informed)))
+    times = accumulate((wait / (k * (nodes - k)) for k in range(1, nodes)), initial=0.0)
     return GossipForecast(tuple(round(t) for t in times), fanout, config.gossip_period_us)
 
 
@@ -228,6 +224,7 @@ frame (`CALM_US`).
 """
 
 TrafficUnit = Literal["bytes", "messages"]
+MetricsPerSlot = Sequence[Sequence[float] | None]
 
 
 class Curve(Struct, frozen=True):
@@ -270,16 +267,17 @@ def latency_curves(
 ) -> list[Curve]:
     """Return the cluster-wide latency percentiles in milliseconds. Slots without requests are gaps."""
     span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
-    aggregate = _put_histogram if kind == "put" else _get_histogram
+
+    def aggregate(slot: Sequence[Sample]) -> DurationBuckets:
+        rates = (sample.rates for sample in slot)
+        return _merge_histograms(r.put_times if kind == "put" else r.get_times for r in rates)
+
     rows = [in_slots(n.samples, span, kind, aggregate) for n in view.nodes.values() if n.samples]
-    return _CURVES.of(rows, kind, lambda: _percentiles(rows, columns))
+    return _CURVES.of(rows, kind, lambda: _percentiles(rows))
 
 
-def _percentiles(rows: list[Sequence[DurationBuckets | None]], columns: int) -> list[Curve]:
-    merged: list[DurationBuckets] = [{} for _ in range(columns)]
-    for row in rows:
-        for total, times in zip(merged, row, strict=True):
-            _add_histogram(total, times or {})
+def _percentiles(rows: list[Sequence[DurationBuckets | None]]) -> list[Curve]:
+    merged = [_merge_histograms(filter(None, slot)) for slot in zip(*rows, strict=True)]
     if not any(merged):
         return []
     curves: list[Curve] = []
@@ -289,25 +287,13 @@ def _percentiles(rows: list[Sequence[DurationBuckets | None]], columns: int) -> 
     return curves
 
 
-def _put_histogram(slot: Sequence[Sample]) -> DurationBuckets:
-    return _merge_histograms(sample.rates.put_times for sample in slot)
-
-
-def _get_histogram(slot: Sequence[Sample]) -> DurationBuckets:
-    return _merge_histograms(sample.rates.get_times for sample in slot)
-
-
 def _merge_histograms(histograms: Iterable[DurationBuckets]) -> DurationBuckets:
     """Return the sum of several histograms."""
     total: DurationBuckets = {}
     for times in histograms:
-        _add_histogram(total, times)
+        for bucket, count in times.items():
+            total[bucket] = total.get(bucket, 0) + count
     return total
-
-
-def _add_histogram(total: DurationBuckets, times: DurationBuckets) -> None:
-    for bucket, count in times.items():
-        total[bucket] = total.get(bucket, 0) + count
 
 
 # --- throughput ----------------------------------------------------------------------------------
@@ -331,40 +317,30 @@ def throughput_curves(
         scale = 1e6 / load.interval_us
 
         def mean_rates(slot: Sequence[ClusterSample]) -> Sequence[float] | None:
-            measured = [m for m in slot if m.answers_per_s >= 0]
-            return (
-                _mean([(m.answers_per_s, m.failed * scale) for m in measured]) if measured else None
-            )
+            rates = [(m.answers_per_s, m.failed * scale) for m in slot if m.answers_per_s >= 0]
+            return _mean(rates) if rates else None
 
-        rows: list[Sequence[Sequence[float] | None]]
-        rows = [in_slots(view.history, span, ("told", scale), mean_rates)]
+        rows: list[MetricsPerSlot] = [in_slots(view.history, span, ("workload", scale), mean_rates)]
     else:
-        rows = [
-            in_slots(n.samples, span, "answered", _mean_operation_rates)
-            for n in view.nodes.values()
-            if n.samples
-        ]
+        histories = (node.samples for node in view.nodes.values() if node.samples)
+        rows = [in_slots(each, span, "answered", _mean_operation_rates) for each in histories]
     gap = longest_report_gap(view.nodes.values(), span[2])
     return _CURVES.of(rows, ("answers", gap), lambda: _build_throughput_curves(rows, columns, gap))
 
 
-def _build_throughput_curves(
-    rows: list[Sequence[Sequence[float] | None]], columns: int, gap: int
-) -> list[Curve]:
+def _build_throughput_curves(rows: list[MetricsPerSlot], columns: int, gap: int) -> list[Curve]:
     succeeded, failed = (_sum_across_nodes(rows, index, columns, gap) for index in (0, 1))
-    if not any(value for value in (*succeeded, *failed)):
+    if not any((*succeeded, *failed)):
         return []
     return [Curve("ok", tuple(succeeded), "good"), Curve("failed", tuple(failed), "bad")]
 
 
 def _mean_operation_rates(slot: Sequence[Sample]) -> Sequence[float]:
-    return _mean([_operation_rates(sample) for sample in slot])
-
-
-def _operation_rates(sample: Sample) -> OperationRates:
-    rates = sample.rates
-    succeeded = max(0, rates.puts + rates.gets - rates.failed)
-    return per_second(sample, succeeded), per_second(sample, rates.failed)
+    rates: list[OperationRates] = []
+    for sample in slot:
+        succeeded = max(0, sample.rates.puts + sample.rates.gets - sample.rates.failed)
+        rates.append((per_second(sample, succeeded), per_second(sample, sample.rates.failed)))
+    return _mean(rates)
 
 
 # --- messages ------------------------------------------------------------------------------------
@@ -391,11 +367,11 @@ def traffic_curves(view: ClusterView, now: int, columns: int, plot_index: int = 
     return _CURVES.of(rows, unit, lambda: _traffic_curves(rows, columns))
 
 
-def _traffic_curves(rows: list[Sequence[Sequence[float] | None]], columns: int) -> list[Curve]:
+def _traffic_curves(rows: list[MetricsPerSlot], columns: int) -> list[Curve]:
     curves: list[Curve] = []
     for index, ((label, _), role) in enumerate(zip(FAMILIES, _ROLES, strict=True)):
         values = _sum_across_nodes(rows, index, columns)
-        if any(value for value in values):
+        if any(values):
             curves.append(Curve(label, tuple(values), role))
     curves.sort(key=lambda curve: -sum(value or 0.0 for value in curve.values))
     return curves
@@ -469,15 +445,11 @@ def node_count_curves(
     span = (axis_end(now, columns, plot_index), columns, _slot_width_us(columns))
 
     def counts(slot: Sequence[ClusterSample]) -> Sequence[float]:
-        return min(len(m.behind) for m in slot), max(
-            sum(map(bool, m.behind.values())) for m in slot
-        )
+        outdated = max(sum(map(bool, m.behind.values())) for m in slot)
+        return min(len(m.behind) for m in slot), outdated
 
-    rows: list[Sequence[Sequence[float] | None]] = [in_slots(view.history, span, "nodes", counts)]
-    reporting, outdated = (
-        tuple(_sum_across_nodes(rows, 0, columns)),
-        tuple(_sum_across_nodes(rows, 1, columns)),
-    )
+    rows: list[MetricsPerSlot] = [in_slots(view.history, span, "nodes", counts)]
+    reporting, outdated = (tuple(_sum_across_nodes(rows, index, columns)) for index in (0, 1))
     if not any(reporting):
         return []
     return [Curve("reporting", reporting, "good"), Curve("outdated", outdated, "warn")]
@@ -491,9 +463,7 @@ def _mean(rows: Sequence[Sequence[float]]) -> Sequence[float]:
     return tuple(sum(column) / len(rows) for column in zip(*rows, strict=True))
 
 
-def _sum_across_nodes(
-    rows: list[Sequence[Sequence[float] | None]], index: int, columns: int, gap: int = 1
-) -> Series:
+def _sum_across_nodes(rows: list[MetricsPerSlot], index: int, columns: int, gap: int = 1) -> Series:
     """Return the sum of the metric at `index` across all nodes, for each time slot.
 
     Gaps of up to `gap` slots in each node's series are filled first. If no node has a value for a

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable
-from itertools import islice
+from itertools import groupby, islice
 from typing import Final
 
 from msgspec import Struct
@@ -121,21 +121,14 @@ def node_sentence(view: ClusterView, name: NodeId, now: int) -> StatusLine:
     state = state_of(node, membership, now)
     tone: Tone = "good" if state.healthy else "bad" if state.word in ("dead", "gone") else "warn"
     if state.word == "refusing":
-        tone, parts = (
-            "bad",
-            [
-                f"cannot write to its disk ({disk_cause(node.refusal, node.disk_cause)})",
-                *_activity_phrases(node, now),
-            ],
-        )
+        cause = disk_cause(node.refusal, node.disk_cause)
+        tone, parts = "bad", [f"cannot write to its disk ({cause})", *_activity_phrases(node, now)]
     elif not is_live(node, now) or not state.healthy:
         parts = _down_node_phrases(view, node, membership, now)
-    else:
-        parts = _activity_phrases(node, now)
-        if not parts:
-            parts = _healthy_node_phrases(view, node, membership, now)
-        elif node.hints or node.filling or node.drain is not None:
-            tone = "warn"
+    elif not (parts := _activity_phrases(node, now)):
+        parts = _healthy_node_phrases(view, node, membership, now)
+    elif node.hints or node.filling or node.drain is not None:
+        tone = "warn"
     short = f"{name} {_join_clauses(parts[:2])}"
     short = short if len(short) <= _SHORT_MAX else f"{name} {parts[0]}"
     return StatusLine(f"{name} {_join_clauses(parts)}.", tone, short)
@@ -162,11 +155,9 @@ def _down_node_phrases(
         parts.append(
             f"{verb} {state.word} according to {state.agreeing} of {membership.subjects[node.name].observers} peers"
         )
-    waiting = hints_stored_for(view, node.name, membership)
-    if waiting:
-        parts.append(
-            f"has {counted(sum(waiting.values()), 'hint')} waiting on {listed(list(waiting))}"
-        )
+    if waiting := hints_stored_for(view, node.name, membership):
+        hints = counted(sum(waiting.values()), "hint")
+        parts.append(f"has {hints} waiting on {listed(list(waiting))}")
     return parts
 
 
@@ -185,10 +176,8 @@ def _activity_phrases(node: NodeView, now: int) -> list[str]:
         oldest = min(hint.oldest_at for hint in node.hints)
         parts.append(f"stores {stored} (oldest {duration(now - oldest)})")
     load, p99 = metric_trend(node, now, operations_per_second), metric_trend(node, now, slowest_ms)
-    if (
-        load.ratio_to_usual >= BUSIER
-        and load.now - load.usual >= NOISE_FACTOR * max(1, load.usual) ** 0.5
-    ):
+    noise = NOISE_FACTOR * max(1, load.usual) ** 0.5
+    if load.ratio_to_usual >= BUSIER and load.now - load.usual >= noise:
         parts.append(f"has {load.ratio_to_usual:.1f}× its usual load")
     if p99.ratio_to_usual >= SLOWER and p99.now * 1_000 >= SLOW_LEAST_US:
         parts.append(f"has a p99 of {p99.now:.0f} ms (usually {p99.usual:.0f} ms)")
@@ -205,12 +194,8 @@ def _healthy_node_phrases(
         parts = [f"is alive according to {alive} of {counted(peers, 'reporting peer')}"]
     else:
         parts = ["is the only reporting node"]
-    down = [
-        name
-        for name, b in node.beliefs.items()
-        if MemberState.SUSPECT <= b.state <= MemberState.DEAD
-    ]
-    if down:
+    unreachable = MemberState.SUSPECT, MemberState.DEAD
+    if down := [name for name, belief in node.beliefs.items() if belief.state in unreachable]:
         parts.append(f"can't reach {listed(down)}")
     load = metric_trend(node, now, operations_per_second)
     if load.now > 0:
@@ -244,7 +229,7 @@ def rooms_of(view: ClusterView, name: NodeId) -> tuple[int, tuple[str, ...]]:
         room_names = (
             room.name
             for room in view.rooms.by_name.values()
-            if any(place.node == name for place in room.instances)
+            if any(instance.node == name for instance in room.instances)
         )
         return tuple(islice(room_names, NAMED))
 
@@ -271,18 +256,10 @@ def owned_partitions(view: ClusterView, name: NodeId, now: int) -> list[list[int
 
 def format_ranges(numbers: list[int]) -> str:
     """Format sorted numbers as ranges, such as "0–2 7 12–13"."""
-    parts: list[str] = []
-    first = last = -2
-    for number in numbers:
-        if number == last + 1:
-            last = number
-            continue
-        if last >= 0:
-            parts.append(f"{first}" if first == last else f"{first}–{last}")
-        first = last = number
-    if last >= 0:
-        parts.append(f"{first}" if first == last else f"{first}–{last}")
-    return " ".join(parts)
+    # Consecutive numbers have the same distance from their indexes.
+    groups = groupby(enumerate(numbers), key=lambda item: item[1] - item[0])
+    runs = ([number for _, number in group] for _, group in groups)
+    return " ".join(f"{run[0]}–{run[-1]}" if run[1:] else f"{run[0]}" for run in runs)
 
 
 class LinkTraffic(Struct, frozen=True):

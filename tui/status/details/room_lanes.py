@@ -15,7 +15,7 @@ from tui.status.health.rooms import is_instance_running, room_host_liveness
 from tui.status.state.agreement import Agreement, agreement
 from tui.status.state.coverage import common_ring, serves
 from tui.view.model import ClusterView
-from tui.view.rooms import RoomInstance, RoomMove, RoomView
+from tui.view.rooms import RoomMove, RoomView
 
 LINGER_US: Final = 1_200_000
 """Microseconds for which a room that has just moved is marked in its old and new lanes."""
@@ -54,18 +54,13 @@ def room_cells_by_node(
     epochs = {name: view.nodes[name].epoch for name, counts in alive.items() if counts}
     for name, room in rooms.by_name.items():
         if len(room.instances) == 1:
-            place = room.instances[0]
-            node = place.node
-            steady = place.state == "serving" and name not in arrivals
-            if steady and epochs.get(node, place.epoch + 1) <= place.epoch:
+            instance = room.instances[0]
+            node = instance.node
+            steady = instance.state == "serving" and name not in arrivals
+            if steady and epochs.get(node, instance.epoch + 1) <= instance.epoch:
                 cells_by_node[node].append(RoomCell(room.ring_position, name, "serving"))
                 continue
-            lane = cells_by_node.get(node)
-            if lane is not None:
-                mark = _instance_display_state(view, place, alive, arrivals, room.name)
-                lane.append(RoomCell(room.ring_position, room.name, mark, place.to))
-        elif room.instances:
-            _add_instance_cells(view, room, alive, cells_by_node, arrivals)
+        _add_instance_cells(view, room, alive, cells_by_node, arrivals)
     for move in arrivals.values():
         lane = cells_by_node.get(move.source)
         room = rooms.by_name.get(move.room)
@@ -99,22 +94,6 @@ def _recently_finished_moves(view: ClusterView, now: int) -> dict[str, RoomMove]
     }
 
 
-def _instance_display_state(
-    view: ClusterView,
-    instance: RoomInstance,
-    alive: dict[NodeId, bool],
-    arrivals: dict[str, RoomMove],
-    room: str,
-) -> RoomMark:
-    """Return the display state of a room instance, ignoring any other instances of the room."""
-    if not is_instance_running(view, instance, alive):
-        return "failed" if instance.state == "failed" else "orphan"
-    if instance.state != "serving":
-        return instance.state
-    landed = arrivals.get(room)
-    return "arrived" if landed is not None and landed.to == instance.node else "serving"
-
-
 def _add_instance_cells(
     view: ClusterView,
     room: RoomView,
@@ -122,23 +101,22 @@ def _add_instance_cells(
     cells_by_node: dict[NodeId, list[RoomCell]],
     arrivals: dict[str, RoomMove],
 ) -> None:
-    served = [
-        p.node
-        for p in room.instances
-        if p.state == "serving" and is_instance_running(view, p, alive)
-    ]
-    for place in room.instances:
-        lane = cells_by_node.get(place.node)
+    running = (each for each in room.instances if is_instance_running(view, each, alive))
+    served = [each.node for each in running if each.state == "serving"]
+    for instance in room.instances:
+        lane = cells_by_node.get(instance.node)
         if lane is None:
             continue
-        mark = _instance_display_state(view, place, alive, arrivals, room.name)
-        if mark == "orphan" and served:
-            mark = "behind"
-        elif mark == "moving" and place.to in served:
+        mark: RoomMark = instance.state
+        if mark != "failed" and not is_instance_running(view, instance, alive):
+            mark = "behind" if served else "orphan"
+        elif mark == "moving" and instance.to in served:
             mark = "left"
-        elif mark in ("serving", "arrived") and len(served) > 1:
+        elif mark == "serving" and len(served) > 1:
             mark = "twin"
-        lane.append(RoomCell(room.ring_position, room.name, mark, place.to))
+        elif mark == "serving" and (move := arrivals.get(room.name)) and move.to == instance.node:
+            mark = "arrived"
+        lane.append(RoomCell(room.ring_position, room.name, mark, instance.to))
 
 
 def next_room(view: ClusterView, now: int, node: NodeId | None, room: str, step: int) -> str:

@@ -14,6 +14,7 @@ from cluster.api.http_client import HANGS, REFUSES
 from cluster.values.findings import AlarmCode, Finding
 from cluster.values.members import MemberState, NodeId, natural_order
 from cluster.values.snapshot import RingTable
+from tui.status.health.causes import in_order
 from tui.status.health.incidents import audit_preceded_recovery
 from tui.status.health.network_checks import check_network
 from tui.status.health.room_checks import check_room_code
@@ -78,14 +79,8 @@ def run_health_checks(
         _failing_api_alarm(view, membership),
         _disagreement_alarm(view, membership),
     )
-    only_risks = all(
-        finding.subcode in _RISKS and finding.code != "writes-refused" for finding in own
-    )
-    if (
-        only_risks
-        and not requests_fail
-        and all(upgrade(finding).clients_served for finding in reported)
-    ):
+    only_risks = all(each.subcode in _RISKS and each.code != "writes-refused" for each in own)
+    if only_risks and not requests_fail and all(upgrade(each).clients_served for each in reported):
         own = [replace(finding, clients_served=True) for finding in own]
     own += [*check_room_code(view, membership), *check_voters(view, membership, now)]
     return sorted([*reported, *own], key=lambda finding: _RANK.get(finding.code, len(_RANK)))
@@ -119,7 +114,7 @@ def _range_quorum_alarm(view: ClusterView, now: int) -> Finding | None:
         return None
     missing = "quorum" if ring.layout.quorum else f"live {ring.layout.terms.replica}"
     impact = f"{percent(state.critical.fraction)} of {ring_title(ring)} has no {missing}"
-    nodes = tuple(sorted(state.down, key=natural_order))
+    nodes = in_order(state.down)
     return Finding("too-few-owners", impact, nodes=nodes, subcode="below-quorum", rings=ring.names)
 
 
@@ -133,20 +128,19 @@ def _no_master_alarm(view: ClusterView, membership: Agreement, now: int) -> Find
 
 
 def _unconnected_nodes_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
-    impact = unconnected_nodes_text(view, membership.observers)
-    return (
-        Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
-        if impact
-        else None
-    )
+    if impact := unconnected_nodes_text(view, membership.observers):
+        return Finding("unconnected", impact, nodes=membership.observers, subcode="no-peers")
+    return None
 
 
 def _member_state_alarm(view: ClusterView, now: int, state: str, names: list[NodeId]) -> Finding:
     """Return the alarm for members in one of the `MEMBER_STATES`. The state becomes the alarm's
     subcode.
     """
-    code, impact = _alarm_code_for(view, now, state, names), member_state_text(state, names)
-    if code == "writes-refused":
+    code: AlarmCode = "copies-missing" if state == "refusing" else "member-away"
+    impact = member_state_text(state, names)
+    if state == "refusing" and lacks_writable_disk_quorum(view, now, names):
+        code = "writes-refused"
         impact = f"Writes fail: {disks_reject_phrase(names, len(names))} them"
     hung = [state_of(view.nodes[name], agreement(view, now), now).hung for name in names]
     if any(hung):
@@ -179,17 +173,12 @@ def _disagreement_alarm(view: ClusterView, membership: Agreement) -> Finding | N
     unlinked = any(finding.code == "links-missing" for finding in view.troubles)
     if not membership.all and not membership.sides and not unlinked:
         dissenters = tuple(name for name, disputed in membership.differing.items() if disputed)
-        subject = f"{joined(dissenters, len(dissenters))} {'disagrees' if len(dissenters) == 1 else 'disagree'}"
-        return Finding(
-            "views-differ",
-            f"{subject} with the majority about membership",
-            nodes=dissenters,
-            subcode="members-differ",
-        )
-    if len(rings(view, membership)) > 1 and not nodes_with_minority_table(view, membership):
-        return Finding(
-            "views-differ", f"{len(rings(view, membership))} {RINGS}", subcode="rings-differ"
-        )
+        subject = with_verb(dissenters, "disagrees", "disagree", len(dissenters))
+        impact = f"{subject} with the majority about membership"
+        return Finding("views-differ", impact, nodes=dissenters, subcode="members-differ")
+    ring_count = len(rings(view, membership))
+    if ring_count > 1 and not nodes_with_minority_table(view, membership):
+        return Finding("views-differ", f"{ring_count} {RINGS}", subcode="rings-differ")
     return None
 
 
@@ -202,7 +191,7 @@ def lost_disks(view: ClusterView, now: int) -> tuple[NodeId, ...]:
     needed = max((node.write_quorum for node in live), default=0)
     if len(new) < needed or not any(node.unproven and node.name in new for node in live):
         return ()  # Every write still exists on at least one other disk.
-    return tuple(sorted(new, key=natural_order))
+    return in_order(new)
 
 
 def lost_data_text(names: tuple[NodeId, ...], limit: int = 5) -> str:
@@ -223,26 +212,14 @@ def _split_alarm(view: ClusterView, membership: Agreement, now: int) -> Finding 
         return None
     if len(sides[0]) > len(sides[1]):
         minority = tuple(name for side in sides[1:] for name in side)
-        return Finding(
-            "split",
-            f"{joined(minority, len(minority))} cannot reach the other nodes",
-            nodes=minority,
-            subcode="minority",
-        )
-    sides_text = " | ".join(" ".join(side) for side in sides)
+        impact = f"{joined(minority, len(minority))} cannot reach the other nodes"
+        return Finding("split", impact, nodes=minority, subcode="minority")
+    impact = f"the sides {' | '.join(map(' '.join, sides))} cannot reach each other"
     all_nodes = tuple(name for side in sides for name in side)
-    return Finding(
-        "split", f"the sides {sides_text} cannot reach each other", nodes=all_nodes, subcode="even"
-    )
+    return Finding("split", impact, nodes=all_nodes, subcode="even")
 
 
 RINGS: Final = "different rings are in use"
-
-
-def _alarm_code_for(view: ClusterView, now: int, state: str, names: list[NodeId]) -> AlarmCode:
-    if state != "refusing":
-        return "member-away"
-    return "writes-refused" if lacks_writable_disk_quorum(view, now, names) else "copies-missing"
 
 
 def lacks_writable_disk_quorum(view: ClusterView, now: int, rejecting_nodes: list[NodeId]) -> bool:
@@ -316,10 +293,8 @@ def _api_failure(view: ClusterView, names: list[NodeId], limit: int = 5) -> tupl
     """Return the impact and the cause of failing HTTP APIs."""
     failures = {view.nodes[name].window_fails for name in names}
     if len(names) == 1:
-        return (
-            f"{names[0]} is not serving clients",
-            f"its HTTP API {api_failure_text(failures.pop())}",
-        )
+        symptom = api_failure_text(failures.pop())
+        return f"{names[0]} is not serving clients", f"its HTTP API {symptom}"
     symptom = "refuse connections" if failures == {REFUSES} else "do not respond"
     return f"{joined(names, limit)} are not serving clients", f"their HTTP APIs {symptom}"
 
@@ -346,11 +321,7 @@ def nodes_with_minority_table(view: ClusterView, membership: Agreement) -> list[
     if majority_ring is None or not majority_ring.led:
         return []
     node_rings = ((name, view.nodes[name].ring) for name in membership.observers)
-    return [
-        name
-        for name, ring in node_rings
-        if ring is not None and ring.digest != majority_ring.digest
-    ]
+    return [name for name, ring in node_rings if ring and ring.digest != majority_ring.digest]
 
 
 def check_key_availability(view: ClusterView, membership: Agreement, now: int) -> Finding | None:
@@ -366,10 +337,8 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     reads = max(nodes[name].read_quorum for name in membership.observers)
     writes = max(nodes[name].write_quorum for name in membership.observers)
     if ring is None or not counts:
-        return replace(
-            _too_few_owners_alarm("owners-unknown", "No node reports a ring"),
-            short="No node reports a ring",
-        )
+        text = "No node reports a ring"
+        return Finding("too-few-owners", text, short=text, subcode="owners-unknown")
     is_unchecked = engine_info(view) is not None and not traits_of(view.nodes).checks_quorum
     if not max(reads, writes, is_unchecked):
         return None
@@ -381,8 +350,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
         verb = "has" if below_quorum == ring.partitions else "have"
         has_one_replica = architecture_of(view) in ("single", "primary")
         lack = "no reachable replica" if has_one_replica else "too few replicas for a quorum"
-        text = f"{share} {verb} {lack}"
-        return _too_few_owners_alarm("below-quorum", text)
+        return Finding("too-few-owners", f"{share} {verb} {lack}", subcode="below-quorum")
     up = {name for name, node in nodes.items() if serves(node, membership)}
     largest_group = max((len(up & {*side}) for side in membership.network_groups), default=len(up))
     if largest_group < max(reads, writes):
@@ -391,7 +359,7 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
         text = "All reads and writes fail" if both else f"All {operation}s fail"
         reachable = "1 is" if largest_group == 1 else f"{largest_group} are"
         cause = f"the quorum is {max(reads, writes)} nodes, and {reachable} reachable"
-        return _too_few_owners_alarm(f"{operation}s-refused", text, cause)
+        return Finding("too-few-owners", text, cause, subcode=f"{operation}s-refused")
     copying = not membership.network_groups and any(nodes[name].filling_partitions for name in up)
     unreadable = _count_unreadable_partitions(view, ring, up, reads, now) if copying else counts[0]
     if not unreadable:
@@ -400,12 +368,12 @@ def check_key_availability(view: ClusterView, membership: Agreement, now: int) -
     if unreadable == ring.partitions:
         text = "No key can be read"
     if unreadable == counts[0]:
-        return _too_few_owners_alarm("owners-down", text, "no replica is available")
-    if any(refuses_writes(node, now) for node in nodes.values()):
-        return _too_few_owners_alarm(
-            "owners-cannot-copy", text
-        )  # The alarm about writes reports the cause.
-    return _too_few_owners_alarm("owners-copying", text, "too many replicas are being transferred")
+        subcode, cause = "owners-down", "no replica is available"
+    elif any(refuses_writes(node, now) for node in nodes.values()):
+        subcode, cause = "owners-cannot-copy", ""  # The alarm about writes reports the cause.
+    else:
+        subcode, cause = "owners-copying", "too many replicas are being transferred"
+    return Finding("too-few-owners", text, cause, subcode=subcode)
 
 
 def _stranded_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
@@ -416,10 +384,6 @@ def _stranded_alarm(view: ClusterView, membership: Agreement) -> Finding | None:
     impact = f"Earlier writes to {count} cannot be read"
     cause = f"only {with_verb(names, 'has', 'have')} them"
     return Finding("too-few-owners", impact, cause, tuple(names), subcode="owners-removed")
-
-
-def _too_few_owners_alarm(subcode: str, impact: str, cause: str = "") -> Finding:
-    return Finding("too-few-owners", impact, cause, subcode=subcode)
 
 
 RECENT_FAILURE_US: Final = 5_000_000

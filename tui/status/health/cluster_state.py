@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import Final, Literal
 
-from cluster.values.findings import Finding
 from tui.status.health.findings import assess_health
 from tui.status.health.incidents import reopen_if_diverged
 from tui.status.state.system import traits_of
@@ -40,7 +39,8 @@ _RETURNING: Final = ("node-returning", "node-back", "several-failed/all-back")
 def cluster_state(view: ClusterView, now: int) -> ClusterState:
     """Return the state of the cluster at time `now`."""
     assessment = assess_health(view, now)
-    present = {key for finding in assessment.findings for key in _code_lookup_keys(finding)}
+    present: set[str] = {finding.code for finding in assessment.findings}
+    present |= {f"{finding.code}/{finding.subcode}" for finding in assessment.findings}
     if "nobody-reports" in present:
         launched = any(node.process in ("starting", "running") for node in view.nodes.values())
         return "STARTING" if launched and assessment.tone == "plain" else "NO DATA"
@@ -70,7 +70,3 @@ def cluster_state(view: ClusterView, now: int) -> ClusterState:
         return "UNVERIFIED"
     returning = present.intersection(_RETURNING) and not assessment.gone
     return "RECOVERING" if returning and assessment.tone == "warn" else "DEGRADED"
-
-
-def _code_lookup_keys(finding: Finding) -> tuple[str, str]:
-    return finding.code, f"{finding.code}/{finding.subcode}"

@@ -31,11 +31,7 @@ def unread_members(
     view: ClusterView, membership: Agreement, evidence: Evidence, alarms: Sequence[Finding]
 ) -> list[NodeId]:
     """Return the members that sent no report, although nothing shows that they have failed."""
-    known = {
-        *membership.observers,
-        *evidence.probed,
-        *(name for alarm in alarms for name in alarm.nodes),
-    }
+    known = {*membership.observers, *evidence.probed}.union(*(alarm.nodes for alarm in alarms))
     alive = (name for name in view.nodes if membership.state(name) is MemberState.ALIVE)
     listed = (name for name in evidence.members if name not in view.nodes)
     return [n for n in (*alive, *listed) if n not in known and is_node_monitored(view, n)]

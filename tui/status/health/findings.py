@@ -139,23 +139,14 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
     unread = unread_members(view, membership, evidence, alarms)
     if not alarms and not unread and engine_info(view) is not None:
         alarms = present(unmet_requirement_alarm(evidence))
-    case = VerdictContext(
-        view,
-        now,
-        membership,
-        partitions_by_replica_count(view.nodes, membership, now),
-        gone(view, membership),
-        alarms,
-    )
-    situation = _add_reported(case, *describe_cluster_health(case))
-    draft = _add_availability_findings(case, situation) if membership.observers else situation
-    tone, line, lead = _add_data_loss_warnings(case, _add_root_cause_alarms(case, draft))
+    counts = partitions_by_replica_count(view.nodes, membership, now)
+    context = VerdictContext(view, now, membership, counts, gone(view, membership), alarms)
+    situation = _add_reported(context, *describe_cluster_health(context))
+    draft = _add_availability_findings(context, situation) if membership.observers else situation
+    tone, line, lead = _add_data_loss_warnings(context, _add_root_cause_alarms(context, draft))
     if view.lost and now - view.lost_at < LOST_US:
         events = counted(view.lost, "event")
-        line = [
-            *line,
-            statement("facts-missed", f"The dashboard missed {events}"),
-        ]
+        line = [*line, statement("facts-missed", f"The dashboard missed {events}")]
     unverified = unverified_checks(view, evidence, unread) if membership.observers else ()
     skipped = [
         statement(
@@ -171,34 +162,31 @@ def _compute_assessment(view: ClusterView, now: int) -> Assessment:
         line = displaced = [*skipped, *known]
     elif skipped:
         line = [*line, *skipped]
-    elif not alarms and not case.gone and _is_serving(tone, line, evidence):
+    elif not alarms and not context.gone and _is_serving(tone, line, evidence):
         line = displaced = present(
             describe_service(view, membership, evidence),
             *_without_agreement(line),
             describe_single_points(evidence),
         )
-    if tone == "good" and (case.gone or alarms or skipped):
+    if tone == "good" and (context.gone or alarms or skipped):
         tone = "warn"
     restated = {finding_key(finding): finding for finding in line if finding.alarm}
-    case = case._replace(alarms=[restated.get(finding_key(finding), finding) for finding in alarms])
-    extra = [
-        *(each for each in displaced if each.code != "client-rates"),
-        *_summary_only_findings(case),
-        *skipped,
-    ]
+    context = context._replace(alarms=[restated.get(finding_key(each), each) for each in alarms])
+    extra = [each for each in displaced if each.code != "client-rates"]
+    extra += [*_summary_only_findings(context), *skipped]
     agreed = filter(is_plain_agreement, described)
     notices = (each for each in (*line, *agreed, *extra, *view.troubles) if not each.alarm)
     return Assessment(
-        findings=(*case.alarms, *dict.fromkeys(notices)),
+        findings=(*context.alarms, *dict.fromkeys(notices)),
         tone=tone,
         line=tuple(line),
         lead=lead,
         extra=tuple(extra),
         unexplained=tuple(finding for finding in line if finding not in situation.line),
-        gone=case.gone,
+        gone=context.gone,
         evidence=evidence,
         unverified=unverified,
-        cut_off=tuple(name for name in case.gone if name in membership.observers),
+        cut_off=tuple(name for name in context.gone if name in membership.observers),
     )
 
 
@@ -273,10 +261,7 @@ def _add_root_cause_alarms(context: VerdictContext, draft: _Draft) -> _Draft:
     An alarm that doesn't affect clients yet is placed after any more severe problem.
     """
     causes = [finding for finding in context.alarms if finding.subcode in CAUSES]
-    if any(
-        (finding.code, finding.subcode) == ("master-missing", "no-majority")
-        for finding in draft.line
-    ):
+    if any(each.code == "master-missing" and each.subcode == "no-majority" for each in draft.line):
         causes = [finding for finding in causes if finding.subcode != "voters-down"]
     if not causes:
         return draft
@@ -301,10 +286,8 @@ def _add_data_loss_warnings(context: VerdictContext, draft: _Draft) -> _Draft:
     if lost := context.alarm("audit-failed"):
         draft = _Draft("bad", [lost, *draft.line], lead)
     elif load is not None and load.unreadable > 0 and audit_preceded_recovery(view):
-        share, age = (
-            f"{load.unreadable:,} of {load.audited:,}",
-            duration(context.now - view.audited_at),
-        )
+        share = f"{load.unreadable:,} of {load.audited:,}"
+        age = duration(context.now - view.audited_at)
         early = statement(
             "audit-early",
             f"{share} sampled writes were unreadable {age} ago",
@@ -331,25 +314,19 @@ def _summary_only_findings(context: VerdictContext) -> list[Finding]:
     ]
     if membership.all:
         extra += present(_other_tables(view, membership), context.alarm("rings-differ"))
-    extra += [
-        *_remedy_findings(view, membership),
-        *_draining_node_notices(view, membership),
-        *_clock_skew_warnings(view, membership),
-    ]
+    extra += _remedy_findings(view, membership)
+    extra += _draining_node_notices(view, membership)
+    extra += _clock_skew_warnings(view, membership)
     if membership.all:
         extra += [finding for finding in own if finding.code == "too-few-owners"]
-    extra += _by_first_node(view, [finding for finding in own if finding.subcode in MEMBER_STATES])
+    unhealthy = [finding for finding in own if finding.subcode in MEMBER_STATES]
+    extra += sorted(unhealthy, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
     accused = [name for name, accusers in membership.suspicions.items() if accusers]
     extra += present(context.alarm("http-fails"))
-    if (
-        accused and not membership.network_groups
-    ):  # The statement about a split already names its sides.
+    # The statement about a split already names its sides.
+    if accused and not membership.network_groups:
         extra.append(statement("accusations", accusations(view, membership), nodes=accused))
     return extra
-
-
-def _by_first_node(view: ClusterView, alarms: list[Finding]) -> list[Finding]:
-    return sorted(alarms, key=lambda finding: list(view.nodes).index(finding.nodes[0]))
 
 
 def _other_tables(view: ClusterView, membership: Agreement) -> Finding | None:
@@ -394,18 +371,12 @@ def _clock_skew_warnings(view: ClusterView, membership: Agreement) -> list[Findi
     """
     ahead = [view.nodes[name].clock_ahead_us for name in membership.observers]
     median = sorted(ahead)[len(ahead) // 2] if ahead else 0
-    wrong = [
-        statement(
-            "clock-skew",
-            clock_text(f"{name}'s", offset - median).text,
-            subcode="node",
-            nodes=[name],
-        )
-        for name, offset in zip(membership.observers, ahead, strict=True)
-        if significant_offset_us(offset, median)
-    ]
+    warnings: list[Finding] = []
     if median:
-        wrong.insert(
-            0, statement("clock-skew", clock_text("This computer's", -median).text, subcode="local")
-        )
-    return wrong
+        text = clock_text("This computer's", -median).text
+        warnings.append(statement("clock-skew", text, subcode="local"))
+    for name, offset in zip(membership.observers, ahead, strict=True):
+        if significant_offset_us(offset, median):
+            text = clock_text(f"{name}'s", offset - median).text
+            warnings.append(statement("clock-skew", text, subcode="node", nodes=[name]))
+    return warnings

@@ -22,7 +22,7 @@ from cluster.values.faults import FAULTS
 from cluster.values.findings import Finding
 from cluster.values.members import MemberState, NodeId
 from tui.status.health.statements import hints_waiting, present, statement
-from tui.status.state.agreement import Agreement, is_live
+from tui.status.state.agreement import Agreement, NodeGroups, is_live
 from tui.status.state.masters import architecture_of
 from tui.status.state.sides import one_way_cuts
 from tui.status.state.system import (
@@ -72,12 +72,9 @@ def describe_transfers(nodes: list[NodeView]) -> Finding:
         texts.append(f"{with_verb(receivers, 'is', 'are')} still receiving {count_text}")
         shorts.append(f"{count_text} {'is' if total == 1 else 'are'} being transferred")
     if total := sum(cancelled.values()):
-        count_text, receivers = (
-            counted(total, "transfer"),
-            joined([name for name in cancelled if cancelled[name]]),
-        )
-        verb = "was" if total == 1 else "were"
-        texts.append(f"{count_text} to {receivers} {verb} cancelled (see `resume`)")
+        count_text, verb = counted(total, "transfer"), "was" if total == 1 else "were"
+        receivers = [name for name in cancelled if cancelled[name]]
+        texts.append(f"{count_text} to {joined(receivers)} {verb} cancelled (see `resume`)")
         shorts.append(f"{count_text} {verb} cancelled")
     subcode = "cancelled" if any(cancelled.values()) else "running"
     return statement(
@@ -190,40 +187,25 @@ def describe_node_failure(view: ClusterView, now: int, incident: Incident) -> Fi
     """Return a status message that says how a node failed and how long ago, such as "n4 was killed
     3 s ago".
     """
-    name = incident.subject
-    subcode, text, short = _failure(view, now, incident)
-    return statement("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
-
-
-def _failure(view: ClusterView, now: int, incident: Incident) -> tuple[str, str, str]:
-    """Return the kind of a node's failure, a sentence that describes it, and a short description
-    without the node's name.
-    """
     name, age = incident.subject, duration(now - incident.began)
-    match incident.fault:
-        case "kill":
-            return "killed", f"{name} was killed {age} ago", "was killed"
-        case "pause":
-            return "paused", f"{name} was paused {age} ago", "was paused"
-        case "isolate":
-            return "isolated", f"{name} was isolated {age} ago", "was isolated"
-        case kind if kind in FAULTS and FAULTS[kind].affects_network:
-            return "unreachable", f"{name} has been unreachable for {age}", "is unreachable"
-        case _:
-            node = view.nodes.get(name)
-            # Polling can't determine how long the node had been down before the first poll that
-            # detected it.
-            seen_now = engine_info(view) is not None and now - incident.began < SEEN_NOW_US
-            if node is not None and refuses_connections(view, name):
-                text = "refuses connections"
-                if seen_now:
-                    return "connection-refused", f"{name} {text}", text
-                return "connection-refused", f"{name} {text} ({age})", text
-            if node is not None and node.process == "gone":
-                return "process-exited", f"{name} exited {age} ago", "has exited"
-            if seen_now or found_silent(view, incident):
-                return "found-silent", f"{name} is silent", "is silent"
-            return "silent", f"{name} has been silent for {age}", "is silent"
+    node = view.nodes.get(name)
+    # Polling can't determine how long the node had been down before the first poll that detected it.
+    seen_now = engine_info(view) is not None and now - incident.began < SEEN_NOW_US
+    if subcode := {"kill": "killed", "pause": "paused", "isolate": "isolated"}.get(incident.fault):
+        text, short = f"{name} was {subcode} {age} ago", f"was {subcode}"
+    elif incident.fault in FAULTS and FAULTS[incident.fault].affects_network:
+        subcode, short = "unreachable", "is unreachable"
+        text = f"{name} has been unreachable for {age}"
+    elif node is not None and refuses_connections(view, name):
+        subcode, short = "connection-refused", "refuses connections"
+        text = f"{name} {short}" if seen_now else f"{name} {short} ({age})"
+    elif node is not None and node.process == "gone":
+        subcode, text, short = "process-exited", f"{name} exited {age} ago", "has exited"
+    elif seen_now or found_silent(view, incident):
+        subcode, text, short = "found-silent", f"{name} is silent", "is silent"
+    else:
+        subcode, text, short = "silent", f"{name} has been silent for {age}", "is silent"
+    return statement("node-failed", text, f"{name} {short}", subcode=subcode, nodes=[name])
 
 
 def found_silent(view: ClusterView, incident: Incident) -> bool:
@@ -235,11 +217,7 @@ def found_silent(view: ClusterView, incident: Incident) -> bool:
     if is_undated and never_responded(view, incident.subject):
         return True
     beliefs = [n.beliefs.get(incident.subject) for n in view.nodes.values()]
-    suspicions = [
-        b
-        for b in beliefs
-        if b is not None and MemberState.SUSPECT <= b.state <= MemberState.REMOVED
-    ]
+    suspicions = [b for b in beliefs if b and MemberState.SUSPECT <= b.state <= MemberState.REMOVED]
     return (
         engine_info(view) is not None
         and bool(suspicions)
@@ -252,10 +230,8 @@ def accusations(view: ClusterView, membership: Agreement) -> str:
     subjects_by_accusers: dict[tuple[str, tuple[NodeId, ...]], list[NodeId]] = {}
     for name, accusers in membership.suspicions.items():
         dead = tuple(n for n in accusers if view.nodes[n].beliefs[name].state > MemberState.SUSPECT)
-        for verb, group in (
-            ("suspect", tuple(n for n in accusers if n not in dead)),
-            ("consider", dead),
-        ):
+        suspecting = tuple(n for n in accusers if n not in dead)
+        for verb, group in (("suspect", suspecting), ("consider", dead)):
             if group:
                 subjects_by_accusers.setdefault((verb, group), []).append(name)
     return "; ".join(
@@ -295,9 +271,7 @@ def describe_one_way_cuts(view: ClusterView) -> Finding | None:
     )
 
 
-def describe_network_split(
-    view: ClusterView, now: int, groups: tuple[tuple[NodeId, ...], ...]
-) -> list[Finding]:
+def describe_network_split(view: ClusterView, now: int, groups: NodeGroups) -> list[Finding]:
     """Return messages that describe the sides of a network split and which requests each side can
     serve.
     """
@@ -311,7 +285,7 @@ def describe_network_split(
     sides_text = " | ".join(listed(group, 8) for group in groups)
     if is_external and len(sides_text) > NAMED_MAX:  # Long names are counted, not abbreviated.
         sides_text = " | ".join(listed(group, 1) for group in groups)
-    short = split_sides_text([list(group) for group in groups])
+    short = split_sides_text(groups)
     if is_external and len(short) > _SHORT_SPLIT_MAX:
         short = f"The cluster is split into {len(groups)} sides"
     sides = statement(
@@ -349,9 +323,7 @@ def describe_network_split(
     return [*statements, statement("no-arbiter", "No node acts as master")]
 
 
-def _first_split_incident(
-    view: ClusterView, groups: tuple[tuple[NodeId, ...], ...]
-) -> Incident | None:
+def _first_split_incident(view: ClusterView, groups: NodeGroups) -> Incident | None:
     """Return the earliest unresolved node failure among the nodes of a network split. Nodes that
     are still unreachable take precedence over nodes that are rejoining.
     """
@@ -387,15 +359,11 @@ def not_noticed_text(view: ClusterView) -> str:
 def _describe_suspicion(
     view: ClusterView, now: int, incident: Incident, membership: Agreement
 ) -> list[Finding]:
-    failure = describe_node_failure(view, now, incident)
-    peers = _peers(view, membership, incident.subject)
-    suspecting = _peers_with_state(view, peers, incident.subject, MemberState.SUSPECT)
+    name, failure = incident.subject, describe_node_failure(view, now, incident)
+    peers = _peers(view, membership, name)
+    suspecting = _peers_with_state(view, peers, name, MemberState.SUSPECT)
     unaware = [n for n in peers if n not in suspecting]
-    if (
-        not suspecting
-        and incident.subject in view.nodes
-        and refuses_connections(view, incident.subject)
-    ):
+    if not suspecting and name in view.nodes and refuses_connections(view, name):
         return [replace(failure, impact=f"{failure.impact}; {not_noticed_text(view)}")]
     if not suspecting:
         return [failure, _detection("unnoticed", capitalized(not_noticed_text(view)))]
@@ -406,22 +374,17 @@ def _describe_suspicion(
     if unaware:
         verb = "suspects" if len(suspecting) == 1 else "suspect"
         count = f"{len(suspecting)} of {_count_peers(view, peers)} {verb} it"
-        return [
-            failure,
-            _detection("suspected-by-some", f"{count}; {_unaware_text(unaware)}", count, unaware),
-        ]
-    text = (
-        f"{peers[0]} suspects it"
-        if len(peers) == 1
-        else f"All {_count_peers(view, peers)} suspect it"
-    )
+        return [failure, _partial_detection("suspected-by-some", count, unaware)]
+    total = _count_peers(view, peers)
+    text = f"{peers[0]} suspects it" if len(peers) == 1 else f"All {total} suspect it"
     due = incident.stage("suspected").due
     time_left = f"; it has {duration(due - now)} to respond" if due > now else ""
     return [failure, _detection("suspected-by-all", f"{text}{time_left}", text)]
 
 
-def _unaware_text(names: list[NodeId]) -> str:
-    return f"{with_verb(names, 'does', 'do')} not yet"
+def _partial_detection(subcode: str, count_text: str, unaware: list[NodeId]) -> Finding:
+    text = f"{count_text}; {with_verb(unaware, 'does', 'do')} not yet"
+    return _detection(subcode, text, count_text, unaware)
 
 
 def _describe_dead_node(
@@ -437,17 +400,13 @@ def _describe_dead_node(
     again = sum(b.state is MemberState.ALIVE and b.since > since for b in beliefs)
     if again:
         verb = "considers" if again == 1 else "consider"
-        return [
-            failure,
-            _detection(
-                "alive-again", f"{again} of {_count_peers(view, peers)} {verb} it alive again"
-            ),
-        ]
+        text = f"{again} of {_count_peers(view, peers)} {verb} it alive again"
+        return [failure, _detection("alive-again", text)]
     if unaware:
         count = f"{len(marked_dead)} of {_count_peers(view, peers)} {'considers' if len(marked_dead) == 1 else 'consider'} it dead"
-        # A node that is listed in `doubts` is running, but these peers cannot reach it.
+        # A node that is listed in `suspicions` is running, but these peers cannot reach it.
         subcode = "marked-dead" if name in membership.suspicions else "dead-for-some"
-        return [failure, _detection(subcode, f"{count}; {_unaware_text(unaware)}", count, unaware)]
+        return [failure, _partial_detection(subcode, count, unaware)]
     declared = f"{peers[0] if len(peers) == 1 else 'its peers'} declared it dead"
     cause = declared if peers else "no peer is left to confirm it"
     first = replace(
@@ -459,22 +418,19 @@ def _describe_dead_node(
     )
     if incident.stage("covered").began:
         successor = incident.stage("promoted").witness
-        return [
-            first,
-            statement("node-replaced", f"{successor} took over its slots", nodes=[successor]),
-        ]
+        text = f"{successor} took over its slots"
+        return [first, statement("node-replaced", text, nodes=[successor])]
     hints = (hint for node in membership.observers for hint in view.nodes[node].hints)
     return present(first, hints_waiting(sum(h.count for h in hints if h.target == name), name))
 
 
-def _removed_names(name: NodeId, gone: tuple[NodeId, ...]) -> str:
-    """Return the names of the removed nodes, with `name` last."""
-    return joined([other for other in gone if other != name] + [name])
-
-
-def _removed_text(name: NodeId, gone: tuple[NodeId, ...]) -> str:
-    names = _removed_names(name, gone)
-    return f"{names} {'was' if names == name else 'were'} removed from the ring"
+def _removal_text(name: NodeId, gone: tuple[NodeId, ...], downtime_us: int | None = None) -> str:
+    """Describe the removed nodes with `name` last, and optionally how long that node has been down."""
+    others = [other for other in gone if other != name]
+    text = f"{with_verb([*others, name], 'was', 'were')} removed from the ring"
+    if downtime_us is None:
+        return text
+    return f"{text} ({f'{name} ' if others else ''}down for {duration(downtime_us)})"
 
 
 def _describe_replica_rebuild(
@@ -482,10 +438,9 @@ def _describe_replica_rebuild(
 ) -> list[Finding]:
     name = incident.subject
     rebuilt, last = incident.stage("rebuilt"), incident.stage("one view")
-    text = removal = _removed_text(name, gone)
-    if not found_silent(view, incident):
-        prefix = "" if _removed_names(name, gone) == name else f"{name} "
-        text += f" ({prefix}down for {duration(now - incident.began)})"
+    removal = _removal_text(name, gone)
+    is_undated = found_silent(view, incident)
+    text = removal if is_undated else _removal_text(name, gone, now - incident.began)
     first = statement("node-removed", text, removal, subcode="rebuilding", nodes=[name, *gone])
     stage = rebuilt if rebuilt.open else last
     built = f"{counted(rebuilt.count, 'replica')} rebuilt" if rebuilt.count else ""
@@ -498,7 +453,7 @@ def _describe_replica_rebuild(
     return [first, _progress(stage, f"{built}; {stage.waiting_on}", stage.waiting_on)]
 
 
-def _progress(stage: IncidentStage, text: str, short: str) -> Finding:
+def _progress(stage: IncidentStage, text: str, short: str = "") -> Finding:
     return statement(
         "recovery-progress", text, short, subcode=stage.wait_code, nodes=stage.wait_nodes
     )
@@ -510,14 +465,14 @@ def _describe_pending_stage(stage: IncidentStage) -> Finding:
     """
     waiting = stage.waiting_on
     if stage.wait_code == "reports":
-        return _progress(stage, "Waiting for fresh reports", "Waiting for fresh reports")
+        return _progress(stage, "Waiting for fresh reports")
     if stage.name == "trees clean":
         short = "Anti-entropy is checking its replicas"
         return _progress(stage, f"Waiting for {waiting}", short)
     # The text is already a full sentence.
     if stage.wait_code == "transfers" and stage.name != "one view":
-        return _progress(stage, waiting, waiting)
-    return _progress(stage, f"Waiting for {waiting}", f"Waiting for {waiting}")
+        return _progress(stage, waiting)
+    return _progress(stage, f"Waiting for {waiting}")
 
 
 def _describe_return(view: ClusterView, incident: Incident, membership: Agreement) -> list[Finding]:
@@ -539,17 +494,12 @@ def _describe_return(view: ClusterView, incident: Incident, membership: Agreemen
         ]  # fmt: skip
         late = [n for n in peers if n not in seeing]
         progress = f"{len(seeing)} of {_count_peers(view, peers)} {'sees' if len(seeing) == 1 else 'see'} it"
-        rest = f"; {_unaware_text(late)}" if late else ""
         never_gone = not restarted and not incident.stage("dead").began
         returns = f"{name} is responding again" if never_gone else f"{name} is rejoining{suffix}"
         short = returns if never_gone else f"{name} is rejoining"
         subcode = "answers-again" if never_gone else "rejoining"
         first = statement("node-returning", returns, short, subcode=subcode, nodes=[name])
-        return (
-            [first, _detection("seen-by-some", f"{progress}{rest}", progress, late)]
-            if late
-            else [first]
-        )
+        return [first, _partial_detection("seen-by-some", progress, late)] if late else [first]
     first = statement("node-back", f"{name} is back{suffix}", f"{name} is back", nodes=[name])
     returned = incident.stage("returned")
     if returned.open and returned.wait_code == "hints-delivered":
@@ -620,21 +570,11 @@ def _describe_finished_incident(
         return [statement("node-gone-again", text, subcode="interrupted", nodes=[name])]
     if not incident.returned:
         count = incident.stage("rebuilt").count
-        rebuilt_text = (
-            f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
-        )
-        removed = _removed_names(name, gone)
-        age = f"{'' if removed == name else name + ' '}down for {duration(now - incident.began)}"
-        short = _removed_text(name, gone)
+        detail = f"and {counted(count, 'replica was', 'replicas were')} rebuilt" if count else ""
+        text, short = _removal_text(name, gone, now - incident.began), _removal_text(name, gone)
+        nodes = [name, *gone]
         return [
-            statement(
-                "node-removed",
-                f"{short} ({age})",
-                short,
-                subcode="rebuilt",
-                nodes=[name, *gone],
-                detail=rebuilt_text,
-            )
+            statement("node-removed", text, short, subcode="rebuilt", nodes=nodes, detail=detail)
         ]
     parts: list[str] = []
     declared, hint_outcomes = time_to_declare_dead_us(incident), hint_outcome_texts([incident])
@@ -650,17 +590,11 @@ def _describe_finished_incident(
         brief = [f"Recovery took {duration(recovery)}", *hint_outcomes[:1]]
     else:
         parts.append(f"returned after {duration(away)}")
-        brief = [
-            f"{'It' if len(names) == 1 else 'They'} returned after {duration(away)}",
-            *hint_outcomes[:1],
-        ]
+        subject = "It" if len(names) == 1 else "They"
+        brief = [f"{subject} returned after {duration(away)}", *hint_outcomes[:1]]
     parts += hint_outcomes
-    load = view.load
-    audited = (
-        load is not None
-        and load.unreadable == 0
-        and view.audited_at >= incident.stage("back").ended
-    )
+    none_lost = view.load is not None and view.load.unreadable == 0
+    audited = none_lost and view.audited_at >= incident.stage("back").ended
     if audited:
         parts.append("no acknowledged write lost")
         brief.append("no write lost")

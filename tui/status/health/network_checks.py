@@ -36,9 +36,7 @@ def check_network(view: ClusterView, membership: Agreement) -> list[Finding]:
     tcp = [path for path in paths if path.problem.kind == "tcp-blocked"]
     exhausted = in_order(path.node for path in tcp if path.problem.error == "too-many-files")
     # A node without free file descriptors doesn't accept connections either.
-    tcp = [
-        path for path in tcp if path.node not in exhausted and path.problem.peer not in exhausted
-    ]
+    tcp = [path for path in tcp if {path.node, path.problem.peer}.isdisjoint(exhausted)]
     alarms = [_open_file_limit_alarm(exhausted)] if exhausted else []
     if tcp:
         alarms.append(_tcp_blocked_alarm(view, tcp))

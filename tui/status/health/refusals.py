@@ -18,7 +18,7 @@ from tui.status.state.coverage import MIN_SUCCESS_RATE, refuses_writes
 from tui.status.state.legacy_findings import disk_cause, has_full_disk
 from tui.status.state.masters import architecture_of
 from tui.view.format import Tone, joined
-from tui.view.model import ClusterView
+from tui.view.model import ClusterView, OperationOutcomeCounts
 
 SPAN_US: Final = 10_000_000
 """Length in microseconds of the period over which operations are counted."""
@@ -40,6 +40,10 @@ class SuccessRate(NamedTuple):
         return f"{100 * self.answered // self.tried} %"
 
 
+def _success_rate(counts: Sequence[OperationOutcomeCounts]) -> SuccessRate:
+    return SuccessRate(sum(each.tried for each in counts), sum(each.succeeded for each in counts))
+
+
 def success_rate_if_low(view: ClusterView, now: int) -> SuccessRate | None:
     """Return the workload's success rate if it has been persistently too low, or else None."""
     tallies = view.court.operation_counts
@@ -48,19 +52,12 @@ def success_rate_if_low(view: ClusterView, now: int) -> SuccessRate | None:
     until = tallies[-1].at
     if tallies[0].began > until - SPAN_US:
         return None
-    recent = [tally for tally in tallies if tally.began >= until - SPAN_US]
-    share = SuccessRate(sum(t.tried for t in recent), sum(t.succeeded for t in recent))
+    share = _success_rate([tally for tally in tallies if tally.began >= until - SPAN_US])
     if share.tried < TRIED_LEAST or share.answered >= MIN_SUCCESS_RATE * share.tried:
         return None
-    second_half = [tally for tally in recent if tally.began >= until - SPAN_US // 2]
-    latest_share = SuccessRate(
-        sum(t.tried for t in second_half), sum(t.succeeded for t in second_half)
-    )
+    second_half = _success_rate([tally for tally in tallies if tally.began >= until - SPAN_US // 2])
     # The failures must persist. The statement about an incident covers a short outage.
-    recovered = (
-        not latest_share.tried or latest_share.answered >= MIN_SUCCESS_RATE * latest_share.tried
-    )
-    return None if recovered else share
+    return share if second_half.answered < MIN_SUCCESS_RATE * second_half.tried else None
 
 
 def current_success_rate(view: ClusterView) -> SuccessRate | None:
@@ -68,8 +65,7 @@ def current_success_rate(view: ClusterView) -> SuccessRate | None:
     operation finished.
     """
     tallies = view.court.operation_counts
-    current = [tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US]
-    share = SuccessRate(sum(t.tried for t in current), sum(t.succeeded for t in current))
+    share = _success_rate([tally for tally in tallies if tally.at > tallies[-1].at - CURRENT_US])
     return share if share.tried else None
 
 
@@ -87,31 +83,23 @@ def add_refusals(
         text = f"Only {share} of operations succeeded in {SPAN_US // 1_000_000} s"
         low_success = [statement("few-answered", text)]
     refusing = [node for node in view.nodes.values() if refuses_writes(node, now)]
+    if not refusing and low_success:
+        return "bad", [*line[:1], *low_success, *line[1:]]
     if not refusing:
-        return (
-            ("bad", [*line[:1], *low_success, *line[1:]])
-            if low_success
-            else (tone, [*failed, *line])
-        )
+        return tone, [*failed, *line]
     names = [node.name for node in refusing]
     cause = disk_cause(refusing[0].refusal, refusing[0].disk_cause)
     cause = cause if len(cause) <= REASON_MAX else ""
     if low_success or lacks_writable_disk_quorum(view, now, names):
-        disks = disks_reject_phrase(names)
-        text = f"Writes fail: {disks} them{cause and f' ({cause})'}"
-        return "bad", [
-            _disk_finding(alarms, names, text, f"Writes fail: {disks} them"),
-            *low_success,
-            *line,
-        ]
+        short = f"Writes fail: {disks_reject_phrase(names)} them"
+        text = f"{short} ({cause})" if cause else short
+        return "bad", [_disk_finding(alarms, names, text, short), *low_success, *line]
     is_single = len(names) == 1
-    disk_label = "its disk" if is_single else "their disks"
     if has_full_disk(refusing[0]):
-        reason = f"{disk_label} {'is' if is_single else 'are'} full"
+        reason = "its disk is full" if is_single else "their disks are full"
     else:
-        reason = (
-            f"{disk_label} {'rejects' if is_single else 'reject'} writes{cause and f': {cause}'}"
-        )
+        reason = "its disk rejects writes" if is_single else "their disks reject writes"
+        reason += f": {cause}" if cause else ""
     missing_replicas = "a replica" if is_single else f"up to {len(names)} replicas"
     served = tone != "bad" and not any(finding.code == "too-few-owners" for finding in alarms)
     short = f"{joined(names)} cannot store writes ({reason})"

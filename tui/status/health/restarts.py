@@ -47,7 +47,7 @@ class Prediction(NamedTuple):
 def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Prediction:
     """Return what would fail if the `stopped` nodes stopped now."""
     assessment = assess_health(view, now)
-    evidence, doubts = assessment.evidence, list(assessment.unverified)
+    evidence, unknown = assessment.evidence, list(assessment.unverified)
     failures = shortfalls(evidence, stopped)
     broken = [each.requirement for each in failures]
     failovers = [
@@ -55,15 +55,17 @@ def predict(view: ClusterView, now: int, stopped: Collection[NodeId]) -> Predict
     ]
     if any(requirement.kind == "quorum" for requirement in broken):
         failovers = []  # No node can take over without a quorum.
-    if not failures and not doubts:
+    if not failures and not unknown:
         reasons = [each.impact for each in assessment.alarms if each.code in _UNPREDICTABLE]
         if not evidence.members:
             reasons.append("the members are unknown")
         elif {*evidence.members} <= {*stopped}:
             return Prediction("fails", [Shortfall(Requirement("data", "all requests", ()))], [], [])
-        doubts = [SkippedCheck("the remaining nodes", mid_sentence(r, view.nodes)) for r in reasons]
-    outcome = "unknown" if doubts else "fails" if failures else "safe"
-    return Prediction(outcome, failures, failovers, doubts)
+        unknown = [
+            SkippedCheck("the remaining nodes", mid_sentence(r, view.nodes)) for r in reasons
+        ]
+    outcome = "unknown" if unknown else "fails" if failures else "safe"
+    return Prediction(outcome, failures, failovers, unknown)
 
 
 def serves_despite_failures(view: ClusterView, now: int) -> bool:
@@ -84,10 +86,8 @@ def restart_warnings(view: ClusterView, now: int) -> list[str]:
     """Return the reasons why stopping a node might be unsafe, although waiting wouldn't help."""
     assessment = assess_health(view, now)
     fragile = present(describe_single_points(assessment.evidence))
-    return [
-        f"{text}."
-        for text in (*(f.impact for f in fragile), *map(skipped_text, assessment.unverified))
-    ]
+    texts = (*(finding.impact for finding in fragile), *map(skipped_text, assessment.unverified))
+    return [f"{text}." for text in texts]
 
 
 def restart_blocker(view: ClusterView, now: int) -> str:

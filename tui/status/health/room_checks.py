@@ -31,11 +31,7 @@ def check_room_code(view: ClusterView, membership: Agreement) -> list[Finding]:
     """Check the application code that defines rooms on each live node, and return an alarm for each
     problem, such as differing versions.
     """
-    reports = {
-        name: code
-        for name in membership.observers
-        if (code := view.nodes[name].room_code) is not None
-    }
+    reports = {name: code for name in membership.observers if (code := view.nodes[name].room_code)}
     if not reports:
         return []
     return present(

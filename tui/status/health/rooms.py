@@ -7,7 +7,7 @@ a problem are inspected individually, so ten thousand healthy rooms add almost n
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Final
 
 from msgspec import Struct
 
@@ -104,26 +104,21 @@ def _check_all_rooms(view: ClusterView, now: int, membership: Agreement) -> Room
     alive = room_host_liveness(view, now, membership)
     down = {name for name, counts in alive.items() if rooms.instance_counts[name] and not counts}
     down |= {n for n in alive if n not in down and _has_restarted(view, n)}
-    suspects = (
-        [
-            r
-            for r in rooms.by_name.values()
-            if r.name in rooms.irregular or _has_instance_on(r, down)
-        ]
-        if down
-        else [rooms.by_name[name] for name in rooms.irregular]
-    )
     twice: list[RoomView] = []
     failed: list[str] = []
     waiting: list[str] = []
     longest = 0
-    for room in suspects:
-        state = _room_state(view, room, alive)
-        if state == "twice":
-            twice.append(room)
-        elif state == "failed":
+    for name in rooms.by_name if down else rooms.irregular:
+        room = rooms.by_name[name]
+        if name not in rooms.irregular and not any(each.node in down for each in room.instances):
+            continue
+        states = [each.state for each in room.instances if is_instance_running(view, each, alive)]
+        if "serving" in states:
+            if states.count("serving") > 1:
+                twice.append(room)
+        elif any(each.state == "failed" for each in room.instances):
             failed.append(room.name)
-        elif state == "nowhere":
+        else:
             waiting.append(room.name)
             longest = max(longest, now - _room_down_since_us(view, room, alive))
     running = sum(1 for name, count in rooms.instance_counts.items() if count and alive.get(name))
@@ -141,36 +136,17 @@ def _has_restarted(view: ClusterView, name: NodeId) -> bool:
     return node is not None and any(r.node == name and r.epoch < node.epoch for r in recoveries)
 
 
-def _has_instance_on(room: RoomView, nodes: set[NodeId]) -> bool:
-    return any(place.node in nodes for place in room.instances)
-
-
-def _room_state(
-    view: ClusterView, room: RoomView, alive: dict[NodeId, bool]
-) -> Literal["well", "twice", "failed", "nowhere"]:
-    serving = failed = 0
-    for place in room.instances:
-        if place.state == "failed":
-            failed += 1
-        elif place.state == "serving" and is_instance_running(view, place, alive):
-            serving += 1
-    if serving > 1:
-        return "twice"
-    if serving:
-        return "well"
-    return "failed" if failed else "nowhere"
-
-
 def _room_down_since_us(view: ClusterView, room: RoomView, alive: dict[NodeId, bool]) -> int:
     """Return the time at which a room stopped being served."""
     since = room.since
-    for place in room.instances:
+    for instance in room.instances:
         since = max(
-            since, place.since if place.state != "serving" else _stopped_at(view, place, alive)
+            since,
+            instance.since if instance.state != "serving" else _stopped_at(view, instance, alive),
         )
         failure_times = [
             r.began for r in view.rooms.recoveries
-            if r.node == place.node and r.epoch == place.epoch
+            if r.node == instance.node and r.epoch == instance.epoch
         ]  # fmt: skip
         since = max(since, *failure_times, 0)
     return since
@@ -238,8 +214,7 @@ def _describe_healthy_rooms(view: ClusterView, now: int) -> list[Finding]:
     check = check_rooms(view, now)
     if not check.total or not check.healthy:
         return []
-    count_text = counted(check.total, "room")
-    return [statement("rooms-well", f"{count_text} {'is' if check.total == 1 else 'are'} running")]
+    return [statement("rooms-well", f"{counted(check.total, 'room is', 'rooms are')} running")]
 
 
 def _latest_recovery(view: ClusterView, now: int) -> RoomsRecovery | None:
@@ -261,55 +236,38 @@ def is_recovering(view: ClusterView, now: int, recovery: RoomsRecovery) -> bool:
     of a network partition never restarts.
     """
     return not recovery.ended and any(
-        (place.node, place.epoch) == (recovery.node, recovery.epoch)
+        (instance.node, instance.epoch) == (recovery.node, recovery.epoch)
         for name in check_rooms(view, now).waiting
-        for place in view.rooms.by_name[name].instances
+        for instance in view.rooms.by_name[name].instances
     )
 
 
 def _describe_quarantined_rooms(check: RoomsCheck) -> Finding:
-    names = ", ".join(check.failed[:NAMED_MAX])
-    if len(check.failed) > NAMED_MAX:
-        names = f"{len(check.failed):,} rooms"
-    verb = "is" if len(check.failed) == 1 else "are"
-    return statement(
-        "rooms-given-up",
-        f"{names} {verb} quarantined",
-        f"{counted(len(check.failed), 'room')} {verb} quarantined",
-    )
+    text = short = f"{counted(len(check.failed), 'room is', 'rooms are')} quarantined"
+    if len(check.failed) <= NAMED_MAX:
+        text = f"{', '.join(check.failed)} {'is' if len(check.failed) == 1 else 'are'} quarantined"
+    return statement("rooms-given-up", text, short)
 
 
 def _describe_duplicates(view: ClusterView, now: int, check: RoomsCheck) -> tuple[Tone, Finding]:
     count_text = counted(len(check.duplicated), "room")
     if sides(view, now):
-        verb = "runs" if len(check.duplicated) == 1 else "run"
-        text = f"{count_text} {verb} on both sides"
+        text = f"{counted(len(check.duplicated), 'room runs', 'rooms run')} on both sides"
         return "warn", statement("rooms-run-twice", text, subcode="split")
     if len(check.duplicated) > 1:
         return "bad", statement("rooms-run-twice", f"{count_text} run twice", subcode="several")
-    name = "".join(room.name for room in check.duplicated)
-    hosts = [place.node for room in check.duplicated for place in room.instances]
-    where = joined(hosts)
-    return "bad", statement(
-        "rooms-run-twice",
-        f"{name} runs twice, on {where}",
-        f"{name} runs twice",
-        subcode="one",
-        nodes=hosts,
-    )
+    room = check.duplicated[0]
+    short, hosts = f"{room.name} runs twice", [instance.node for instance in room.instances]
+    text = f"{short}, on {joined(hosts)}"
+    return "bad", statement("rooms-run-twice", text, short, subcode="one", nodes=hosts)
 
 
 def _describe_recovery_progress(recovery: RoomsRecovery) -> Finding:
     name, served = recovery.node, len(recovery.times)
     rooms = counted(recovery.rooms, "room")
     if not served:
-        verb = "is" if recovery.rooms == 1 else "are"
-        return statement(
-            "rooms-recovering",
-            f"{name}'s {rooms} {verb} not running",
-            subcode="none-running",
-            nodes=[name],
-        )
+        text = f"{name}'s {counted(recovery.rooms, 'room is', 'rooms are')} not running"
+        return statement("rooms-recovering", text, subcode="none-running", nodes=[name])
     text = f"{served:,} of {name}'s {rooms} have restarted"
     return statement("rooms-recovering", text, subcode="some-running", nodes=[name])
 
@@ -326,8 +284,7 @@ def _describe_finished_recovery(recovery: RoomsRecovery) -> Finding:
 
 
 def _describe_down_rooms(check: RoomsCheck) -> tuple[Tone, Finding]:
-    count_text = counted(len(check.waiting), "room")
-    verb = "has" if len(check.waiting) == 1 else "have"
+    subject = counted(len(check.waiting), "room has", "rooms have")
     tone: Tone = "bad" if check.waited_us >= TOO_LONG_US else "warn"
     age = duration(check.waited_us)
-    return tone, statement("rooms-waiting", f"{count_text} {verb} been down for {age}")
+    return tone, statement("rooms-waiting", f"{subject} been down for {age}")

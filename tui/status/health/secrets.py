@@ -15,8 +15,8 @@ from msgspec import Struct
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.status.health.statements import statement
-from tui.status.state.agreement import Agreement
-from tui.view.format import StatusLine, joined
+from tui.status.state.agreement import Agreement, NodeGroups
+from tui.view.format import StatusLine, joined, with_verb
 from tui.view.model import ClusterView
 
 LASTS_US: Final = 15_000_000
@@ -39,10 +39,9 @@ class SecretMismatch(Struct, frozen=True):
     @property
     def what(self) -> str:
         """A description of the mismatch, without a final period."""
-        subject, is_single = joined(self.nodes), len(self.nodes) == 1
         if self.model is None:
-            return f"{subject} have different secrets"
-        return f"{subject} {'has' if is_single else 'have'} a different secret from the other nodes"
+            return f"{joined(self.nodes)} have different secrets"
+        return f"{with_verb(self.nodes, 'has', 'have')} a different secret from the other nodes"
 
     @property
     def step(self) -> str:
@@ -53,9 +52,8 @@ class SecretMismatch(Struct, frozen=True):
     @property
     def alarm(self) -> Finding:
         """The alarm that reports a cluster split caused by different secrets."""
-        clients = "its clients" if len(self.nodes) == 1 else "their clients"
-        verb = "rejects" if len(self.nodes) == 1 else "reject"
-        effect = f" and {verb} {clients}" if self.refuses else ""
+        rejects = "rejects its" if len(self.nodes) == 1 else "reject their"
+        effect = f" and {rejects} clients" if self.refuses else ""
         return Finding(
             "split",
             self.what,
@@ -120,9 +118,7 @@ def find_secret_mismatch(
     )
 
 
-def _groups_of_rejected_restart(
-    view: ClusterView, membership: Agreement, now: int
-) -> tuple[tuple[NodeId, ...], ...]:
+def _groups_of_rejected_restart(view: ClusterView, membership: Agreement, now: int) -> NodeGroups:
     """Return the nodes that can't rejoin because their packets are rejected, and the other nodes,
     largest group first. Such a node isn't part of a split until it has suspected its peers.
     """

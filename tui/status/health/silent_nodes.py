@@ -33,108 +33,64 @@ def describe_silent_nodes(
     alive = f"{with_verb(silent, 'is', 'are')} alive {peers}"
     if any(not view.nodes[name].connected for name in silent):
         api = singular_or_plural(silent, "its HTTP API is", "their HTTP APIs are")
-        return "warn", statement(
-            "node-silent",
-            f"{alive}, but {api} unreachable",
-            f"The HTTP API of {joined(silent)} is unreachable",
-            subcode="http-unreachable",
-            nodes=silent,
-        )
-    age = duration(now - min(view.nodes[name].reported_at for name in silent))
-    return "warn", statement(
-        "node-silent",
-        f"{alive}, but {singular_or_plural(silent, 'has', 'have')} not reported for {age}",
-        f"{with_verb(silent, 'has', 'have')} not reported for {age}",
-        subcode="reports-late",
-        nodes=silent,
-    )
+        text, subcode = f"{alive}, but {api} unreachable", "http-unreachable"
+        short = f"The HTTP API of {joined(silent)} is unreachable"
+    else:
+        age = duration(now - min(view.nodes[name].reported_at for name in silent))
+        late = f"{singular_or_plural(silent, 'has', 'have')} not reported for {age}"
+        text, short, subcode = f"{alive}, but {late}", f"{joined(silent)} {late}", "reports-late"
+    return "warn", statement("node-silent", text, short, subcode=subcode, nodes=silent)
 
 
 def _describe_silent_external(
     view: ClusterView, now: int, membership: Agreement, silent: list[NodeId]
 ) -> tuple[Tone, Finding]:
+    observers = membership.observers
+    total = len(observers) + len(silent)
+    all_alive = f"{with_verb(observers, 'reports', 'report')} all {total:,} members alive"
+
+    def notice(subcode: str, detail: str = "", short_detail: str = "") -> tuple[Tone, Finding]:
+        text = f"{all_alive}; {detail}" if detail else all_alive
+        short = f"{all_alive}; {short_detail}" if short_detail else all_alive
+        return "good", statement("node-silent", text, short, subcode=subcode, nodes=silent)
+
     unreachable = [t for t in view.troubles if t.code == OUT_OF_REACH]
     if {*silent} <= {name for t in unreachable if t.subcode == "booting" for name in t.nodes}:
-        text = _describe_reported_members(membership, silent)  # The adapter's notice follows.
-        return "good", statement("node-silent", text, subcode="booting", nodes=silent)
+        return notice("booting")  # The adapter's notice follows.
     if unreachable and {*silent} <= {name for finding in unreachable for name in finding.nodes}:
-        members_text, text = (
-            _describe_reported_members(membership, silent),
-            ", ".join(finding.impact for finding in unreachable),
-        )
-        return "good", statement(
-            "node-silent",
-            f"{members_text}; {text}",
-            f"{members_text}; {with_verb(silent, 'is', 'are')} unreachable from here",
-            subcode="out-of-reach",
-            nodes=silent,
-        )
-    refusing = [name for name in silent if refuses_connections(view, name)]
-    if refusing:
-        text = f"{joined(refusing)} {'refuses' if len(refusing) == 1 else 'refuse'} connections"
-        since = max(view.nodes[name].process_since for name in refusing)
-        unnoticed = now - since < NOTICING_US
-        rest = (
-            not_noticed_text(view)
-            if unnoticed and len(refusing) == 1
-            else _alive_for_peers(refusing)
-        )
+        short = f"{with_verb(silent, 'is', 'are')} unreachable from here"
+        return notice("out-of-reach", ", ".join(finding.impact for finding in unreachable), short)
+    if refusing := [name for name in silent if refuses_connections(view, name)]:
+        text = f"{with_verb(refusing, 'refuses', 'refuse')} connections"
+        unnoticed = now - max(view.nodes[name].process_since for name in refusing) < NOTICING_US
+        detail = not_noticed_text(view) if unnoticed and len(refusing) == 1 else ""
         subcode = "refused-unnoticed" if unnoticed else "refused"
-        return "warn", statement(
-            "node-silent", f"{text}; {rest}", text, subcode=subcode, nodes=refusing
-        )
-    lives = view.casebook.lives
-    lost = [name for name in silent if not lives.node(name).reachable]
-    if lost and all(view.nodes[name].poll_failure == "auth" for name in lost):
-        text = f"{with_verb(lost, 'rejects', 'reject')} the credentials"
-        return "warn", statement(
-            "node-silent", f"{text}; {_alive_for_peers(lost)}", text, subcode="auth", nodes=lost
-        )
-    if lost:
-        text = f"{with_verb(lost, 'is', 'are')} not responding"
-        subcode = "never-answered"
-        if all(view.nodes[name].reported_at for name in lost):
-            text, subcode = f"{joined(lost)} stopped responding", "stopped-answering"
-        return "warn", statement(
-            "node-silent", f"{text}; {_alive_for_peers(lost)}", text, subcode=subcode, nodes=lost
-        )
-    members_text = _describe_reported_members(membership, silent)
+        return _silence_warning(subcode, refusing, text, detail)
+    if lost := [name for name in silent if not view.casebook.lives.node(name).reachable]:
+        if all(view.nodes[name].poll_failure == "auth" for name in lost):
+            subcode, text = "auth", f"{with_verb(lost, 'rejects', 'reject')} the credentials"
+        elif all(view.nodes[name].reported_at for name in lost):
+            subcode, text = "stopped-answering", f"{joined(lost)} stopped responding"
+        else:
+            subcode, text = "never-answered", f"{with_verb(lost, 'is', 'are')} not responding"
+        return _silence_warning(subcode, lost, text)
     if any(finding.subcode == "large-cluster" for finding in unreachable):
-        count = counted(len(membership.observers), "member list")
-        return "good", statement(
-            "node-silent",
-            f"{members_text}; the cluster is too large to compare more than {count}",
-            members_text,
-            subcode="large-cluster",
-            nodes=silent,
-        )
+        count = counted(len(observers), "member list")
+        return notice("large-cluster", f"the cluster is too large to compare more than {count}")
     if slow := [name for name in silent if view.nodes[name].reported_at]:
-        text = f"{with_verb(slow, 'is', 'are')} slow to respond"
-        return "warn", statement(
-            "node-silent", f"{text}; {_alive_for_peers(slow)}", text, subcode="slow", nodes=slow
-        )
+        return _silence_warning("slow", slow, f"{with_verb(slow, 'is', 'are')} slow to respond")
     verb, addresses = ("was", "its address") if len(silent) == 1 else ("were", "their addresses")
-    rest = f"{joined(silent)} {verb} not polled (add {addresses})"
-    return "good", statement(
-        "node-silent",
-        f"{members_text}; {rest}",
-        f"{members_text}; {len(silent):,} {verb} not polled",
-        subcode="not-polled",
-        nodes=silent,
-    )
+    detail = f"{joined(silent)} {verb} not polled (add {addresses})"
+    return notice("not-polled", detail, f"{len(silent):,} {verb} not polled")
 
 
-def _alive_for_peers(names: list[NodeId]) -> str:
-    return singular_or_plural(
-        names, "its peers consider it alive", "their peers consider them alive"
-    )
-
-
-def _describe_reported_members(membership: Agreement, silent: list[NodeId]) -> str:
-    """Return a phrase such as "n1 and n2 report all 5 members alive"."""
-    observers = membership.observers
-    count = len(observers) + len(silent)
-    return f"{with_verb(observers, 'reports', 'report')} all {count:,} members alive"
+def _silence_warning(
+    subcode: str, nodes: list[NodeId], symptom: str, detail: str = ""
+) -> tuple[Tone, Finding]:
+    """Return a warning whose default detail says that the peers consider the nodes alive."""
+    peers = singular_or_plural(nodes, "its peers consider it", "their peers consider them")
+    text = f"{symptom}; {detail or f'{peers} alive'}"
+    return "warn", statement("node-silent", text, symptom, subcode=subcode, nodes=nodes)
 
 
 def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
@@ -147,10 +103,5 @@ def describe_lone_node(view: ClusterView, name: NodeId) -> Finding:
     text = f"{name} is not connected to any node"
     if any(finding.code == "was-connected" for finding in view.troubles):
         return statement("lone-node", text, subcode="was-connected", nodes=[name])
-    return statement(
-        "lone-node",
-        f"{text}; its earlier peers, if any, are unknown",
-        text,
-        subcode="unconnected",
-        nodes=[name],
-    )
+    long = f"{text}; its earlier peers, if any, are unknown"
+    return statement("lone-node", long, text, subcode="unconnected", nodes=[name])

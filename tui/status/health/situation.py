@@ -35,7 +35,7 @@ from tui.status.health.masters import (
 from tui.status.health.secrets import lone_node_secret_mismatch
 from tui.status.health.silent_nodes import describe_lone_node, describe_silent_nodes
 from tui.status.health.statements import hints_waiting, present, restate, statement
-from tui.status.state.agreement import Agreement, is_live, is_node_monitored, sides
+from tui.status.state.agreement import Agreement, NodeGroups, is_live, is_node_monitored, sides
 from tui.status.state.coverage import (
     ReplicaShortfall,
     common_ring,
@@ -121,13 +121,8 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
         return "bad", describe_network_split(view, now, split)
     open_incidents = [i for i in view.incidents if not i.ended]
     # The adapter reports members that never responded. No node has declared them dead.
-    absent = {
-        name
-        for trouble in view.troubles
-        if trouble.code == "member-away"
-        for name in trouble.nodes
-        if name in view.nodes and not view.nodes[name].reported_at
-    }
+    away = (name for t in view.troubles if t.code == "member-away" for name in t.nodes)
+    absent = {name for name in away if name in view.nodes and not view.nodes[name].reported_at}
     if (unlinked or absent) and all(
         i.subject in absent or (i.subject in unlinked and is_live(view.nodes[i.subject], now))
         for i in open_incidents
@@ -149,18 +144,15 @@ def describe_cluster_health(context: VerdictContext) -> tuple[Tone, list[Finding
     return _describe_steady_state(context)
 
 
-def _one_sided_split(membership: Agreement) -> tuple[tuple[NodeId, ...], ...]:
+def _one_sided_split(membership: Agreement) -> NodeGroups:
     """Return the groups of nodes in an asymmetric network split, or an empty tuple if there is
     none.
 
     In such a split, a running node is marked as dead by its peers, but still considers them alive.
     """
     alone = [side[0] for side in membership.network_groups if len(side) == 1]
-    dead = any(
-        membership.state(name) is MemberState.DEAD
-        for name in alone
-        if name in membership.suspicions
-    )
+    suspected = (name for name in alone if name in membership.suspicions)
+    dead = any(membership.state(name) is MemberState.DEAD for name in suspected)
     return membership.network_groups if dead else ()
 
 
@@ -180,13 +172,8 @@ def _describe_no_reports(context: VerdictContext, alarm: Finding) -> tuple[Tone,
         state = "starting" if starting else "known, but no report has arrived"
         return "plain", [restate(alarm, f"{count} {state}", f"{count} {state}")]
     age = duration(context.now - newest)
-    return "bad", [
-        restate(
-            alarm,
-            f"No node is reporting; the last report is {age} old",
-            f"No node has reported for {age}",
-        )
-    ]
+    text = f"No node is reporting; the last report is {age} old"
+    return "bad", [restate(alarm, text, f"No node has reported for {age}")]
 
 
 def describe_startup(context: VerdictContext) -> Finding | None:
@@ -194,39 +181,38 @@ def describe_startup(context: VerdictContext) -> Finding | None:
 
     In an external system only reachable nodes count, because an unreachable one might not be new.
     """
-    known = context.view.nodes.values()
+    view, now, membership = context.view, context.now, context.membership
+    known = view.nodes.values()
     left = {s for n in known for s, b in n.beliefs.items() if b.state is MemberState.LEFT}
     nodes = [
         n for n in known
         if not n.departed and n.process != "gone" and n.name not in left
-        and is_node_monitored(context.view, n.name)
-        and (is_live(n, context.now) or engine_info(context.view) is None)
+        and is_node_monitored(view, n.name)
+        and (is_live(n, now) or engine_info(view) is None)
     ]  # fmt: skip
-    if any(m.kind in ("suspect", "dead", "fault") for m in context.view.marks):
+    if any(m.kind in ("suspect", "dead", "fault") for m in view.marks):
         return None
-    first = min((n.started_at for n in nodes if n.started_at), default=context.now)
-    if nodes_with_failing_api(context.view, context.membership):
+    first = min((n.started_at for n in nodes if n.started_at), default=now)
+    if nodes_with_failing_api(view, membership):
         return None
     met = [
         n for n in nodes
-        if is_live(n, context.now) and (len(nodes) == 1 or any(
+        if is_live(n, now) and (len(nodes) == 1 or any(
             b.state is MemberState.ALIVE for b in n.beliefs.values()))
     ]  # fmt: skip
-    rings_agree = len(rings(context.view, context.membership)) <= 1 or nodes_with_minority_table(
-        context.view, context.membership
-    )
+    rings_agree = len(rings(view, membership)) <= 1 or nodes_with_minority_table(view, membership)
     # The founders have no data to copy, but they serve a partition only after its transfer.
     is_setting_up = (
-        engine_info(context.view) is None
+        engine_info(view) is None
         and any(n.filling for n in nodes)
         and all(first <= n.started_at <= first + JOINING_US for n in nodes)
         and all(n.previous_ring is None for n in nodes)
         and not any(n.waiting_on or n.refused_at for n in nodes)
         and not any(t.keys or t.state == "cancelled" for n in nodes for t in n.transfers.values())
     )
-    complete = len(met) == len(nodes) and context.membership.all and rings_agree
+    complete = len(met) == len(nodes) and membership.all and rings_agree
     complete = complete and not is_setting_up
-    if complete or context.now - first > FRESH_US:
+    if complete or now - first > FRESH_US:
         return None
     return _describe_join_progress(context, nodes, met)
 
@@ -241,38 +227,25 @@ def _describe_join_progress(
         text = f"{len(nodes)} nodes are up and discovering each other"
         text = text if len(nodes) > 1 else "1 node is up"
         return statement("nodes-starting", text, subcode="searching")
+    joined_text = f"{len(nodes)} nodes have joined"
     if len(connected) < len(nodes):
         missing = [n.name for n in nodes if n not in connected]
-        return statement(
-            "nodes-starting",
-            f"{len(connected)} of {len(nodes)} nodes have joined; the cluster is waiting for {joined(missing)}",
-            f"{len(connected)} of {len(nodes)} nodes have joined",
-            subcode="joining",
-            nodes=missing,
-        )
-    has_unknown_peers = any(
-        other.name != n.name and other.name not in n.beliefs for n in connected for other in nodes
-    )
-    if not context.membership.all and not has_unknown_peers:
+        short = f"{len(connected)} of {joined_text}"
+        text = f"{short}; the cluster is waiting for {joined(missing)}"
+        return statement("nodes-starting", text, short, subcode="joining", nodes=missing)
+    if any(peer.name != n.name and peer.name not in n.beliefs for n in connected for peer in nodes):
+        text = f"{joined_text}; every member is known to {context.membership.agreeing} of them"
+        return statement("nodes-starting", text, joined_text, subcode="meeting")
+    if not context.membership.all:
         return None
-    if has_unknown_peers:
-        return statement(
-            "nodes-starting",
-            f"{len(nodes)} nodes have joined; every member is known to {context.membership.agreeing} of them",
-            f"{len(nodes)} nodes have joined",
-            subcode="meeting",
-        )
     if len(nodes) == 1:
-        return statement("nodes-starting", "1 node is creating its ring", subcode="settling")
-    if len(rings(context.view, context.membership)) == 1:
-        text = f"{len(nodes)} nodes have joined and are setting up their replicas"
-        return statement("nodes-starting", text, subcode="settling")
-    return statement(
-        "nodes-starting",
-        f"{len(nodes)} nodes have joined and are converging on one ring",
-        f"{len(nodes)} nodes are converging on one ring",
-        subcode="settling",
-    )
+        text = short = "1 node is creating its ring"
+    elif len(rings(context.view, context.membership)) == 1:
+        text = short = f"{joined_text} and are setting up their replicas"
+    else:
+        text = f"{joined_text} and are converging on one ring"
+        short = f"{len(nodes)} nodes are converging on one ring"
+    return statement("nodes-starting", text, short, subcode="settling")
 
 
 def describe_absent(context: VerdictContext) -> Finding | None:
@@ -289,13 +262,9 @@ def describe_absent(context: VerdictContext) -> Finding | None:
     if not missing or context.now - first < COMING_US:
         return None
     count = len(context.membership.observers)
-    text = f"{joined(missing)} {'has' if len(missing) == 1 else 'have'} not rejoined"
-    return statement(
-        "nodes-not-back",
-        f"{text}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up",
-        text,
-        nodes=missing,
-    )
+    short = f"{with_verb(missing, 'has', 'have')} not rejoined"
+    text = f"{short}; {count} of {count + len(missing)} nodes {'is' if count == 1 else 'are'} up"
+    return statement("nodes-not-back", text, short, nodes=missing)
 
 
 def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]]:
@@ -322,10 +291,7 @@ def _describe_steady_state(context: VerdictContext) -> tuple[Tone, list[Finding]
         return "warn", present(cut, agree, owners, rates)
     if filling and not any(refuses_connections(view, name) for name in silent):
         clause = describe_transfers(filling)
-        all_serving = all(serves(view.nodes[name], membership) for name in _ring_members(context))
-        return "warn", present(agree, clause, rates) if all_serving else present(
-            agree, clause, owners, rates
-        )
+        return "warn", present(agree, clause, None if _all_owners_serve(context) else owners, rates)
     if silent:
         tone, clause = describe_silent_nodes(view, now, membership, silent)
         return tone, present(clause, owners, rates)
@@ -409,21 +375,16 @@ def _recently_started(context: VerdictContext) -> list[NodeId]:
 
 
 def _describe_agreement(context: VerdictContext) -> Finding:
-    live = len(context.membership.observers)
-    away = [
-        (n.name, context.membership.state(n.name)) for n in context.view.nodes.values()
-        if not is_live(n, context.now)
-    ]  # fmt: skip
-    removed = [name for name, state in away if state is MemberState.REMOVED]
-    left = [
-        name
-        for name, state in away
-        if state is MemberState.LEFT and _opinion_changed_recently(context, name)
-    ]
-    if live == 1 and len(context.view.nodes) == 1:
-        return describe_lone_node(context.view, context.membership.observers[0])
+    view, now, membership = context.view, context.now, context.membership
+    live = len(membership.observers)
+    away = {n: membership.state(n) for n, node in view.nodes.items() if not is_live(node, now)}
+    removed = [name for name, state in away.items() if state is MemberState.REMOVED]
+    left = [name for name, state in away.items() if state is MemberState.LEFT]
+    left = [name for name in left if _opinion_changed_recently(context, name)]
+    if live == 1 and len(view.nodes) == 1:
+        return describe_lone_node(view, membership.observers[0])
     nodes = "1 node is up" if live == 1 else f"{live} nodes agree on membership"
-    sample = context.view.sample
+    sample = view.sample
     if sample is not None:
         nodes = f"{sample.agreeing:,} of {sample.nodes:,} nodes agree on membership"
         nodes = nodes if sample.agreeing else f"{sample.nodes:,} nodes are running"
@@ -434,22 +395,16 @@ def _describe_agreement(context: VerdictContext) -> Finding:
     if left:
         return after(f"{with_verb(left, 'has', 'have')} left", "node-left", left)
     new = _recently_started(context)
-    external = engine_info(context.view) is not None
+    external = engine_info(view) is not None
     if new and not removed:
         started = f"{with_verb(new, 'has', 'have')} just started"
-        return after(
-            recent_starts_text(context.view, new, context.now) if external else started,
-            "node-started",
-            new,
-        )
+        text = recent_starts_text(view, new, now) if external else started
+        return after(text, "node-started", new)
     if removed:
-        return after(
-            f"{with_verb(removed, 'was', 'were')} removed from the ring", "node-removed", removed
-        )
-    if architecture_of(context.view) != "masterless":
-        return describe_master_agreement(
-            context.view, context.now, context.membership
-        ) or statement("nodes-agree", nodes)
+        text = f"{with_verb(removed, 'was', 'were')} removed from the ring"
+        return after(text, "node-removed", removed)
+    if architecture_of(view) != "masterless":
+        return describe_master_agreement(view, now, membership) or statement("nodes-agree", nodes)
     return statement("nodes-agree", nodes)
 
 
@@ -459,10 +414,10 @@ def _opinion_changed_recently(context: VerdictContext, name: NodeId) -> bool:
     return context.now - max((b.since for b in beliefs), default=0) < FRESH_US
 
 
-def _ring_members(context: VerdictContext) -> list[NodeId]:
-    """Return the members of the ring that are present in the cluster view."""
-    ring = common_ring(context.view.nodes, context.now)
-    return [name for name in ring.members if name in context.view.nodes] if ring else []
+def _all_owners_serve(context: VerdictContext) -> bool:
+    """Return whether every member of the ring that is present in the cluster view is serving."""
+    nodes, ring = context.view.nodes, common_ring(context.view.nodes, context.now)
+    return not ring or all(serves(nodes[n], context.membership) for n in ring.members if n in nodes)
 
 
 def _describe_link_fault(context: VerdictContext) -> Finding | None:
@@ -481,22 +436,15 @@ def _describe_link_fault(context: VerdictContext) -> Finding | None:
         text = "Packets are being lost between all nodes"
     else:
         text = fault_text(fault.kind, fault.subject, fault.peers)
-    return statement(
-        "links-cut",
-        f"{text} ({age}); no node is suspected yet",
-        text,
-        subcode=fault.kind,
-    )
+    long = f"{text} ({age}); no node is suspected yet"
+    return statement("links-cut", long, text, subcode=fault.kind)
 
 
 def _describe_disagreement(context: VerdictContext) -> list[Finding]:
     """Describe membership views that differ only because an update is still spreading."""
     membership = context.membership
-    subject = max(
-        (s for s in membership.subjects.values() if s.since),
-        key=lambda s: (len(s.late), s.since),
-        default=None,
-    )
+    disputed = (each for each in membership.subjects.values() if each.since)
+    subject = max(disputed, key=lambda each: (len(each.late), each.since), default=None)
     live = len(membership.observers)
     agreeing = statement(
         "views-agreeing", f"{membership.agreeing} of {live} membership views agree"
@@ -517,12 +465,6 @@ def lacking_replicas(context: VerdictContext) -> ReplicaShortfall | None:
     return worst_replica_shortfall(context.view.nodes, context.membership, context.now)
 
 
-def _min_available_replicas(context: VerdictContext) -> int:
-    """Return the lowest number of available replicas of any partition."""
-    lacking = lacking_replicas(context)
-    return lacking.have if lacking is not None else len(context.counts) - 1
-
-
 def _has_keys_at_risk(context: VerdictContext) -> bool:
     """Return whether some replicated keys have at most one available replica."""
     lacking = lacking_replicas(context)
@@ -538,11 +480,8 @@ def _add_replica_statement(context: VerdictContext, statements: list[Finding]) -
     if _has_keys_at_risk(context):
         return present(describe_replicas(context), *statements)
     hints = [finding for finding in statements if finding.code == "hints-waiting"]
-    return present(
-        *(finding for finding in statements if finding not in hints),
-        describe_replicas(context),
-        *hints,
-    )
+    others = [finding for finding in statements if finding not in hints]
+    return present(*others, describe_replicas(context), *hints)
 
 
 def describe_replicas(context: VerdictContext) -> Finding | None:
@@ -564,16 +503,17 @@ def describe_replicas(context: VerdictContext) -> Finding | None:
     count, least, wanted = lacking
     if least and _is_rebalancing(context):
         return describe_transfers([view.nodes[name] for name in membership.observers])
+    noun = "node" if ring.led else "replica"  # "Replica" would exclude a partition's master.
     share = share_of_keys(ring, count)
     is_single = count == 1 and not ring.slots
     if least == 0:
-        text = f"{capitalized(share)} {'lacks' if is_single else 'lack'} a reachable {_replica_noun(ring)}"
+        text = f"{capitalized(share)} {'lacks' if is_single else 'lack'} a reachable {noun}"
         return statement("replicas-reduced", text, subcode="none-left")
     one_missing = least == wanted - 1
     if one_missing and count == ring.partitions:
-        text = f"Every key still has {least} of {wanted} {_replica_noun(ring)}s"
+        text = f"Every key still has {least} of {wanted} {noun}s"
     else:
-        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {_replica_noun(ring)}s"
+        text = f"{capitalized(share)} {'has' if is_single else 'have'} {least} of {wanted} {noun}s"
         text += "" if one_missing else " left"
     short = f"Writes still succeed with {least} of {wanted} replicas"
     return statement(
@@ -590,16 +530,9 @@ def _is_rebalancing(context: VerdictContext) -> bool:
     return (
         engine_info(view) is None
         and all(incident.ended for incident in view.incidents)
-        and all(serves(view.nodes[name], context.membership) for name in _ring_members(context))
+        and _all_owners_serve(context)
         and any(view.nodes[name].filling for name in context.membership.observers)
     )
-
-
-def _replica_noun(ring: RingTable) -> str:
-    """Return the word for a node that stores a partition: "replica", or "node" in systems where
-    "replica" would exclude the master.
-    """
-    return "node" if ring.led else "replica"
 
 
 def _describe_full_replication(ring: RingTable) -> Finding:
@@ -637,13 +570,13 @@ def _writes_succeed(context: VerdictContext, replicas: int) -> bool:
 def _describe_several_incidents(
     context: VerdictContext, incidents: list[Incident]
 ) -> tuple[Tone, list[Finding]]:
-    now = context.now
-    down_again = [i.subject for i in incidents if has_failed_again(context.view, i, context.gone)]
+    view, now, membership = context.view, context.now, context.membership
+    down_again = [i.subject for i in incidents if has_failed_again(view, i, context.gone)]
     # Only outdated gossip marks these nodes as dead.
     still_running = {
         i.subject for i in incidents
-        if (accusers := context.membership.suspicions.get(i.subject)) is not None
-        and (not accusers or (i.stage("dead").began and not context.membership.network_groups))
+        if (accusers := membership.suspicions.get(i.subject)) is not None
+        and (not accusers or (i.stage("dead").began and not membership.network_groups))
     }  # fmt: skip
     away = [
         i for i in incidents
@@ -653,12 +586,12 @@ def _describe_several_incidents(
     for incident in incidents:
         state = "down again" if incident.subject in down_again else incident_state_label(incident)
         if state == "dead":
-            state = word_for_dead(context.view.nodes.get(incident.subject))
+            state = word_for_dead(view.nodes.get(incident.subject))
         by_state.setdefault(state, []).append(incident.subject)
     short = "; ".join(
         f"{with_verb(names, 'is', 'are')} {state}" for state, names in by_state.items()
     )
-    unseen = [i.subject for i in away if found_silent(context.view, i)]
+    unseen = [i.subject for i in away if found_silent(view, i)]
     returned = _describe_rejoins(now, [i for i in incidents if i not in away])
     text = f"{_describe_downtimes(now, away, down_again, unseen)}{returned and f'; {returned}'}"
     core, subcode = (f"{len(away)} nodes are down" if len(away) > 1 else text), "away"
@@ -669,15 +602,16 @@ def _describe_several_incidents(
         names = [i.subject for i in away]
         short, subcode = f"{joined(names)} cannot reach the other nodes", "cut-off"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    elif context.membership.network_groups and all(
-        i.subject in context.membership.observers for i in away
-    ):
-        short, subcode = split_sides_text(context.membership.network_groups), "split"
+    elif membership.network_groups and all(i.subject in membership.observers for i in away):
+        short, subcode = split_sides_text(membership.network_groups), "split"
         core = text = f"{short} ({duration(now - min(i.began for i in away))})"
-    tone: Tone = "bad" if _min_available_replicas(context) <= 1 or len(away) > 1 else "warn"
+    lacking = lacking_replicas(context)
+    fewest_replicas = lacking.have if lacking is not None else len(context.counts) - 1
+    tone: Tone = "bad" if fewest_replicas <= 1 or len(away) > 1 else "warn"
     subjects = [i.subject for i in incidents]
     first = statement("several-failed", core, short, subcode=subcode, nodes=subjects)
-    clauses = present(replace(first, summary=text), _describe_waiting_hints(context))
+    hints = sum(h.count for name in membership.observers for h in view.nodes[name].hints)
+    clauses = present(replace(first, summary=text), hints_waiting(hints))
     return tone, _add_replica_statement(context, clauses)
 
 
@@ -718,9 +652,3 @@ def _describe_rejoins(now: int, rejoined: list[Incident]) -> str:
         for name, at in ended.items()
     ]
     return "; ".join(ages)
-
-
-def _describe_waiting_hints(context: VerdictContext) -> Finding | None:
-    nodes = context.view.nodes
-    total = sum(d.count for name in context.membership.observers for d in nodes[name].hints)
-    return hints_waiting(total)

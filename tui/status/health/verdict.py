@@ -211,11 +211,8 @@ def _main_part(view: ClusterView, now: int, finding: Finding, form: _Format) -> 
     is_short = finding.code in _ALWAYS_SHORT or finding.subcode == "tolerant"
     forms = [] if is_short else [form._replace(brief=False)]
     parts = [_render(view, now, finding, variant) for variant in (*forms, form)]
-    bare = [
-        _Part(finding, f"{text}{form.end}", complete=False)
-        for text in (finding.short, finding.impact)
-        if text
-    ]
+    texts = filter(None, (finding.short, finding.impact))
+    bare = [_Part(finding, f"{text}{form.end}", complete=False) for text in texts]
     fitting = (part for part in (*parts, *bare) if text_width(part.text) <= form.width)
     return next((part for part in parts if form.fits([part])), next(fitting, parts[-1]))
 
@@ -315,13 +312,8 @@ def _fit(
     """
     shown, reminded = _fill(parts, form), set[NodeId]()
     while assessment.gone:
-        named = {
-            name
-            for part in shown
-            if part in parts and part.finding not in unexplained
-            for name in part.named
-        }
-        unnamed = {*assessment.gone} - named
+        explaining = (part for part in shown if part in parts and part.finding not in unexplained)
+        unnamed = {*assessment.gone}.difference(*(part.named for part in explaining))
         if unnamed <= reminded:
             break
         reminded |= unnamed  # The reminder can displace a part that named other nodes.

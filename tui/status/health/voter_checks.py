@@ -55,11 +55,7 @@ def _classify_founders(view: ClusterView, membership: Agreement) -> _Electorate 
     Return None if no node reports the founding members, or if the dashboard watches only a sample
     of the nodes.
     """
-    reports = {
-        name: state
-        for name in membership.observers
-        if (state := view.nodes[name].voting) is not None
-    }
+    reports = {name: state for name in membership.observers if (state := view.nodes[name].voting)}
     if not reports or view.sample is not None:
         return None
     founders = Counter(state.founders for state in reports.values()).most_common(1)[0][0]
@@ -106,15 +102,12 @@ def explain_missing_master(view: ClusterView, membership: Agreement, now: int) -
     master already exists.
     """
     electorate = _classify_founders(view, membership)
-    if (
-        electorate is None
-        or _has_master(view, membership)
-        or _is_starting(view, membership.observers, now)
-    ):
+    live = membership.observers
+    if electorate is None or _has_master(view, membership) or _is_starting(view, live, now):
         return None
     states = electorate.reports.values()
     # Nodes of earlier releases don't report whether the cluster has served.
-    is_new = len(states) == len(membership.observers) and not any(s.established for s in states)
+    is_new = len(states) == len(live) and not any(s.established for s in states)
     if is_new:
         required = {name for state in states for name in state.required}
         missing = in_order(required.intersection(electorate.absent))

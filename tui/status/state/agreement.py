@@ -25,6 +25,7 @@ from tui.view.memo import IdentityCache
 from tui.view.model import Belief, ClusterView, NodeView
 
 EMPTY_INCIDENT_LOG: Final = IncidentLog()
+NodeGroups = tuple[tuple[NodeId, ...], ...]
 
 
 class MemberOpinion(NamedTuple):
@@ -72,7 +73,7 @@ class Agreement(Struct, frozen=True):
     subjects: dict[NodeId, OpinionsAboutNode]
     differing: dict[NodeId, tuple[NodeId, ...]]
     """For each live observer, the nodes about which it disagrees with the majority."""
-    sides: tuple[tuple[NodeId, ...], ...] = ()
+    sides: NodeGroups = ()
     """Groups of nodes that consider each other dead, largest first. Empty unless the cluster is
     split.
     """
@@ -89,7 +90,7 @@ class Agreement(Struct, frozen=True):
     omitted if the node has already refuted it, or if it was caused by a network fault that has been
     healed.
     """
-    network_groups: tuple[tuple[NodeId, ...], ...] = ()
+    network_groups: NodeGroups = ()
     """Groups of nodes that can't reach each other, largest first. The groups come from injected
     faults if there are any, and otherwise from mutual suspicions. They equal `sides` unless `sides`
     is empty.
@@ -223,22 +224,19 @@ def compare(
     # This exception applies only to external clusters. Masterless nodes act on the majority
     # opinion.
     isolated = (side[0] for side in split if len(side) == 1)
-    apart = frozenset(name for name in isolated if nodes[name].telling is not None)
+    cut_off = frozenset(name for name in isolated if nodes[name].telling is not None)
     # In a system without failure detection, "dead" only means that two nodes are disconnected.
-    apart |= {n for n in observers if subjects[n].accusers and _lacks_failure_detection(nodes[n])}
+    accused = (nodes[name] for name in observers if subjects[name].accusers)
+    cut_off |= {node.name for node in accused if node.telling and not node.telling.suspects}
     healed_at = last_heal_time(incident_log, now)
-    doubts = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
-    if healed_at and not any(doubts.values()):
+    suspicions = suspicions_of_running_nodes(nodes, observers, subjects, now, healed_at)
+    if healed_at and not any(suspicions.values()):
         split = ()
     cut = groups_split_by_faults(nodes, observers, incident_log.lives.faults)
-    parted = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, doubts)
-    split = split and parted
-    columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in parted)
-    return Agreement(observers, subjects, differing, split, columns, apart, doubts, parted)
-
-
-def _lacks_failure_detection(node: NodeView) -> bool:
-    return node.telling is not None and not node.telling.suspects
+    groups = _intersect_groupings(cut, split) or _groups_by_suspicion(nodes, observers, suspicions)
+    split = split and groups
+    columns = tuple(summarize_all_opinions(nodes, side) if len(side) > 1 else {} for side in groups)
+    return Agreement(observers, subjects, differing, split, columns, cut_off, suspicions, groups)
 
 
 RECENT_REPORT_US: Final = 1_000_000
@@ -286,11 +284,7 @@ def suspicions_of_running_nodes(
         if not subjects[name].accusers or node.telling is not None:
             continue
         beliefs = {other: nodes[other].beliefs.get(name) for other in observers if other != name}
-        accusing = {
-            other: b
-            for other, b in beliefs.items()
-            if b is not None and SUSPECT <= b.state <= REMOVED
-        }
+        accusing = {other: b for other, b in beliefs.items() if b and SUSPECT <= b.state <= REMOVED}
         mutual = {other for other in accusing if _considers_at_least(node, nodes[other], SUSPECT)}
         if all(b.epoch < node.epoch for b in accusing.values()) and not mutual:
             # The suspicions concern the previous process, and the new one has not joined yet.
@@ -311,7 +305,7 @@ def _groups_by_suspicion(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     suspicions: Mapping[NodeId, tuple[NodeId, ...]],
-) -> tuple[tuple[NodeId, ...], ...]:
+) -> NodeGroups:
     """Return the groups of running nodes that suspect each other, largest first."""
     if not any(a in suspicions.get(b, ()) for a, by in suspicions.items() for b in by):
         return ()
@@ -324,7 +318,7 @@ def _groups_by_suspicion(
 
 def groups_split_by_faults(
     nodes: Mapping[NodeId, NodeView], observers: tuple[NodeId, ...], faults: Sequence[ActiveFault]
-) -> tuple[tuple[NodeId, ...], ...]:
+) -> NodeGroups:
     """Return the groups into which injected network faults divide the nodes.
 
     The groups are known even before any node detects the split. The result is always empty for an
@@ -343,9 +337,7 @@ def groups_split_by_faults(
     return _sort_groups(connected_components(cut), list(cut))
 
 
-def _intersect_groupings(
-    fault_groups: tuple[tuple[NodeId, ...], ...], split: tuple[tuple[NodeId, ...], ...]
-) -> tuple[tuple[NodeId, ...], ...]:
+def _intersect_groupings(fault_groups: NodeGroups, split: NodeGroups) -> NodeGroups:
     """Combine two groupings, so that nodes share a group only if they do so in both."""
     if not fault_groups or not split:
         return fault_groups or split
@@ -354,7 +346,7 @@ def _intersect_groupings(
     return _sort_groups([group for group in pairs if group], order)
 
 
-def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> tuple[tuple[NodeId, ...], ...]:
+def _sort_groups(groups: list[set[NodeId]], order: list[NodeId]) -> NodeGroups:
     """Sort groups of nodes from largest to smallest, and sort each group's members by `order`.
     Return an empty tuple if there is only one group.
     """
@@ -453,7 +445,7 @@ def _summarize_opinions(
     opinions = [None if b is None else (b.epoch, b.state) for b in beliefs]
     pairs = zip(others, beliefs, strict=True)
     credible = [b for o, b in pairs if b is not None and o not in isolated] if isolated else known
-    latest = max(credible or known, key=_recency_key)
+    latest = max(credible or known, key=lambda b: (b.epoch, b.incarnation, b.state))
     newest = MemberOpinion(latest.epoch, latest.state)
     gone = newest.state >= REMOVED
     late = tuple([
@@ -476,10 +468,6 @@ def _summarize_opinions(
     return OpinionsAboutNode(
         name, majority, holders, voter_count, newest, since, late, accusers, dissent
     )
-
-
-def _recency_key(belief: Belief) -> tuple[int, int, MemberState]:
-    return belief.epoch, belief.incarnation, belief.state
 
 
 def _find_disagreements(
@@ -511,7 +499,7 @@ def disagrees_with_majority(node: NodeView, subject: OpinionsAboutNode) -> bool:
     return (belief.epoch, belief.state) != subject.majority
 
 
-def sides(view: ClusterView, now: int) -> tuple[tuple[NodeId, ...], ...]:
+def sides(view: ClusterView, now: int) -> NodeGroups:
     """Return the sides of a split cluster, largest first.
 
     The result is empty unless two live nodes consider each other dead. A node that has not yet
@@ -524,7 +512,7 @@ def find_split_sides(
     nodes: Mapping[NodeId, NodeView],
     observers: tuple[NodeId, ...],
     subjects: Mapping[NodeId, OpinionsAboutNode],
-) -> tuple[tuple[NodeId, ...], ...]:
+) -> NodeGroups:
     """Return the sides of a split among `nodes`, without requiring a `ClusterView`."""
     live = [name for name in observers if nodes[name].beliefs]
     accused = [name for name in live if subjects[name].accusers]

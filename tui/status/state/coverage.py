@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from typing import Final, Literal, NamedTuple
 
 from msgspec import Struct
@@ -251,23 +252,16 @@ def nodes_failing_operations(nodes: Mapping[NodeId, NodeView], now: int) -> list
         and node.recent.failed > (1 - MIN_SUCCESS_RATE) * node.recent.tried
         and is_live(node, now)
     ]
-    return (
-        failing_nodes
-        if sum(node.recent.failed for node in failing_nodes) >= MIN_FAILED_OPERATIONS
-        else []
-    )
+    failures = sum(node.recent.failed for node in failing_nodes)
+    return failing_nodes if failures >= MIN_FAILED_OPERATIONS else []
 
 
-_OWNERSHIP_CACHE: Final = IdentityCache[dict[NodeId, int]](16)
+_OWNERSHIP_CACHE: Final = IdentityCache[Counter[int]](16)
 
 
 def replicas_per_member(ring: RingTable) -> dict[NodeId, int]:
     """Return the number of partition replicas that each member of the ring owns."""
-    return dict(_OWNERSHIP_CACHE.get(ring, None, lambda: _count_owned_replicas(ring)))
-
-
-def _count_owned_replicas(ring: RingTable) -> dict[NodeId, int]:
-    counts = Counter(index for owners in ring.owners for index in owners)
+    counts = _OWNERSHIP_CACHE.get(ring, None, lambda: Counter(chain.from_iterable(ring.owners)))
     return {name: counts[index] for index, name in enumerate(ring.members)}
 
 
@@ -379,10 +373,8 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
     state = subject.majority.state
     label, count = _STATE_NAMES[state], subject.holders
     if (override := _state_despite_stale_opinions(node, membership)) is not None:
-        non_accusers = subject.observers - subject.accusers
-        return NodeState(
-            override, subject.accusers if override == "suspect" else non_accusers, observer_count
-        )
+        count = subject.accusers if override == "suspect" else subject.observers - subject.accusers
+        return NodeState(override, count, observer_count)
     newest = subject.newest
     if newest is not None and newest.epoch > subject.majority.epoch:
         return NodeState("joining", subject.observers - len(subject.late), observer_count)
@@ -391,10 +383,8 @@ def _observed_state(node: NodeView, membership: Agreement, now: int) -> NodeStat
         suspects = node.telling is None or node.telling.suspects
         if suspicions and (suspects or not is_live(node, now)):
             return NodeState("suspect", suspicions, observer_count)
-        if node.process == "gone":
-            label = "gone"
-        elif node.process == "paused":
-            label = "paused"
+        if node.process in ("gone", "paused"):
+            label = node.process
         elif node.mute or node.window_fails:
             label = "silent"  # Clients can't reach the node, regardless of what its peers report.
         elif refuses_writes(node, now):
@@ -411,10 +401,8 @@ def _state_despite_stale_opinions(node: NodeView, membership: Agreement) -> Stat
     """
     if is_rejoining(node, membership):
         return "joining"
-    accusers, column = (
-        membership.suspicions.get(node.name),
-        membership.seen_by(node.name)[node.name],
-    )
+    accusers = membership.suspicions.get(node.name)
+    column = membership.seen_by(node.name)[node.name]
     if accusers is None or column.majority is None:
         return None
     if not accusers:
@@ -473,11 +461,8 @@ def _state_without_opinions(node: NodeView, membership: Agreement, now: int) -> 
     """Return the state of a node that is in no live node's member list. The state is derived from
     the node's process status and its own reports.
     """
-    match node.process:
-        case "gone" | "starting" | "paused":
-            return node.process
-        case "running" | "unknown":
-            pass
+    if node.process in ("gone", "starting", "paused"):
+        return node.process
     if node.departed:
         return "left"
     if not is_live(node, now):
@@ -495,9 +480,7 @@ def gone(view: ClusterView, membership: Agreement) -> tuple[NodeId, ...]:
     names: list[NodeId] = []
     for name, node in view.nodes.items():
         state = membership.state(name)
-        exited = (
-            node.process == "gone" and bool(node.epoch) and not node.departed and not is_external
-        )
+        exited = node.process == "gone" and node.epoch and not node.departed and not is_external
         if name in membership.suspicions or is_rejoining(node, membership):
             # The node is running, so its accusers either can't reach it or are out of date.
             continue

@@ -20,11 +20,7 @@ def count_matching_views(view: ClusterView, membership: Agreement) -> dict[NodeI
     """
 
     def count_per_node() -> dict[NodeId, int]:
-        disputed = [
-            name
-            for name, subject in membership.subjects.items()
-            if subject.late or subject.accusers
-        ]
+        disputed = [s.name for s in membership.subjects.values() if s.late or s.accusers]
         rows = {
             observer: tuple(_opinion(view, membership, observer, name) for name in disputed)
             for observer in membership.observers

@@ -228,10 +228,8 @@ def _is_system_ring(view: ClusterView, name: str) -> bool:
 
 def _wanted_names(view: ClusterView, name: str) -> list[str]:
     """Return `name`, followed by the names of the rings that the alarms concern."""
-    return [
-        name,
-        *(each for finding in view.troubles if finding.alarm for each in finding.rings),
-    ]
+    alarms = (finding for finding in view.troubles if finding.alarm)
+    return [name, *(ring for alarm in alarms for ring in alarm.rings)]
 
 
 def shown_ring(view: ClusterView, now: int, name: str) -> ObservedRing | None:

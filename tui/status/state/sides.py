@@ -57,7 +57,5 @@ def one_way_cuts(view: ClusterView) -> list[tuple[NodeId, NodeId]]:
                     blocked[fault.subject, peer] = None
                 if fault.direction != "out":
                     blocked[peer, fault.subject] = None
-    stopped = (
-        {name for name, node in view.nodes.items() if node.process == "gone"} if blocked else set()
-    )
+    stopped = {name for name, node in view.nodes.items() if node.process == "gone"}
     return [link for link in blocked if link[::-1] not in blocked and stopped.isdisjoint(link)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import Final
 
 from tui.view.model import ClusterView
@@ -12,16 +11,8 @@ FAILURE_MARKS: Final = ("fault", "suspect", "dead")
 _HARMLESS: Final = ("join", "leave", "drain")
 
 
-def failure_times(view: ClusterView) -> Iterable[int]:
-    """Yield the start of each incident, and of each injected fault that is still in force."""
-    for incident in view.incidents:
-        if incident.fault or incident.confirmed or not incident.false_alarm:
-            yield incident.began
-    for fault in view.casebook.lives.faults:
-        if fault.kind not in _HARMLESS:
-            yield fault.at
-
-
 def last_failure(view: ClusterView) -> int | None:
-    """Return the start of the latest failure in microseconds, or None if there was no failure."""
-    return max(failure_times(view), default=None)
+    """Return the start of the latest incident or active injected fault, or None if there is none."""
+    starts = [i.began for i in view.incidents if i.fault or i.confirmed or not i.false_alarm]
+    starts += [fault.at for fault in view.casebook.lives.faults if fault.kind not in _HARMLESS]
+    return max(starts, default=None)

@@ -146,10 +146,8 @@ def _message_row(fact: Fact, arrow: MessageArrow) -> SequenceRow:
         each.format(source=fact.node, target=arrow.to) for each in terms.explanation
     )
     if arrow.lost:
-        explanation = (
-            explanation[0],
-            f"{arrow.to} never reported its arrival, so it is presumed lost.",
-        )
+        lost = f"{arrow.to} never reported its arrival, so it is presumed lost."
+        explanation = explanation[0], lost
     role = FAMILY_ROLES[message_family_of(arrow.kind)]
     if terms.reply and role == "accent":
         role = "good"
@@ -436,9 +434,8 @@ def _failure_detection_rows(story: Story, polled: bool) -> Iterator[SequenceRow]
             case MemberChanged(claim=claim) if fact is changes[claim.state][-1]:
                 row = _last_state_change_row(changes[claim.state], claim.name, claim.state)
                 if polled:
-                    row = _with_polling_note(
-                        replace(row, labels=row.labels[1:]), changes[claim.state], claim
-                    )
+                    row = replace(row, labels=row.labels[1:])
+                    row = _with_polling_note(row, changes[claim.state], claim)
                 yield row
             case _:
                 pass

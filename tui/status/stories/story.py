@@ -12,6 +12,7 @@ membership change.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Mapping, Sequence
 from typing import Final, Literal
 
 from msgspec import Struct
@@ -171,9 +172,7 @@ class Story(Struct, frozen=True):
         return _transitive_closure(name, effects)
 
 
-def _transitive_closure(
-    start: FactId, links: dict[FactId, tuple[FactId, ...]] | dict[FactId, list[FactId]]
-) -> set[FactId]:
+def _transitive_closure(start: FactId, links: Mapping[FactId, Sequence[FactId]]) -> set[FactId]:
     visited = {start}
     pending = [start]
     while pending:
@@ -191,18 +190,40 @@ def build_story(index: TraceIndex, root: Fact, now: int) -> Story:
     """Build the trace of the operation, failure detection or background exchange that starts with
     the event `root`.
     """
-    match root.payload:
-        case OperationStarted(key=key):
-            facts = _collect_effects(index, root)
-            return _assemble_trace("operation", root, root.node, key, facts, index, now)
-        case MessageSent():
-            return _assemble_trace(
-                "exchange", root, root.node, "", _collect_effects(index, root), index, now
-            )
-        case payload:
-            about = suspected_member(payload) or root.node
-            facts = _failure_detection_facts(index, about, root)
-            return _assemble_trace("accusation", root, about, "", facts, index, now)
+    subject: StoryKind
+    about, key = root.node, ""
+    if isinstance(root.payload, OperationStarted):
+        subject, key, facts = "operation", root.payload.key, _collect_effects(index, root)
+    elif isinstance(root.payload, MessageSent):
+        subject, facts = "exchange", _collect_effects(index, root)
+    else:
+        about = suspected_member(root.payload) or root.node
+        subject, facts = "accusation", _failure_detection_facts(index, about, root)
+    facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    kept = facts[:STEPS_MAX]
+    names = {fact.id for fact in kept}
+    steps: list[TraceStep] = []
+    arrows: list[MessageArrow] = []
+    learned: dict[tuple[NodeId, NodeId, MemberState], Fact] = {}
+    for fact in kept:
+        causes = tuple(c.id for c in index.causes(fact) if c.id in names)
+        payload, inferred = fact.payload, False
+        if isinstance(payload, MemberChanged):
+            learned[fact.node, payload.claim.name, payload.claim.state] = fact
+        elif isinstance(payload, MessageSent):
+            arrival = _find_message_arrival(index, fact)
+            received = arrival.id if arrival is not None and arrival.id in names else None
+            lost = arrival is None and now - fact.at > LATE_US
+            arrows.append(MessageArrow(fact.id, payload.to, payload.kind, received, lost))
+            if not causes and subject == "accusation":
+                known = [f for (node, _, _), f in learned.items() if node == fact.node]
+                causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
+        steps.append(TraceStep(fact, causes, inferred))
+    return Story(subject, root.id, about, key, tuple(steps), tuple(arrows), len(facts) - len(kept))
+
+
+def _find_message_arrival(index: TraceIndex, sent: Fact) -> Fact | None:
+    return next((e for e in index.effects(sent) if isinstance(e.payload, MessageReceived)), None)
 
 
 _MESSAGE_FACTS: Final = (MessageSent, MessageReceived)
@@ -274,45 +295,6 @@ def _suspicion_facts(index: TraceIndex, subject: NodeId, root: Fact) -> list[Fac
     return reports[position:]
 
 
-def _assemble_trace(
-    subject: StoryKind,
-    root: Fact,
-    subject_node: NodeId,
-    key: str,
-    facts: list[Fact],
-    index: TraceIndex,
-    now: int,
-) -> Story:
-    facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
-    kept = facts[:STEPS_MAX]
-    names = {fact.id for fact in kept}
-    steps: list[TraceStep] = []
-    arrows: list[MessageArrow] = []
-    learned: dict[tuple[NodeId, NodeId, MemberState], Fact] = {}
-    for fact in kept:
-        causes = tuple(c.id for c in index.causes(fact) if c.id in names)
-        inferred = False
-        match fact.payload:
-            case MemberChanged(claim=claim):
-                learned[fact.node, claim.name, claim.state] = fact
-            case MessageSent(to=to, kind=kind):
-                arrival = next(
-                    (e for e in index.effects(fact) if isinstance(e.payload, MessageReceived)), None
-                )
-                received = arrival.id if arrival is not None and arrival.id in names else None
-                lost = arrival is None and now - fact.at > LATE_US
-                arrows.append(MessageArrow(fact.id, to, kind, received, lost))
-                if not causes and subject == "accusation":
-                    known = [f for (node, _, _), f in learned.items() if node == fact.node]
-                    causes, inferred = tuple(f.id for f in known[-1:]), bool(known)
-            case _:
-                pass
-        steps.append(TraceStep(fact, causes, inferred))
-    return Story(
-        subject, root.id, subject_node, key, tuple(steps), tuple(arrows), len(facts) - len(kept)
-    )
-
-
 # --- selecting a story ---------------------------------------------------------------------------
 
 
@@ -332,33 +314,21 @@ def story_roots(
     for fact in index.operations():
         if len(roots) >= count:
             break
-        if fact.at <= now and _matches_filter(fact, topic) and not any(index.causes(fact)):
+        key = fact.payload.key if isinstance(fact.payload, OperationStarted) else None
+        matches = topic is None or (topic.subject == "operation" and topic.name == key)
+        if fact.at <= now and matches and not any(index.causes(fact)):
             roots.append(fact)
     accusations: dict[NodeId, Fact] = {}
     for fact in index.suspicion_facts():
         subject = suspected_member(fact.payload)
-        earliest = accusations.get(subject) if subject is not None else None
-        if (
-            subject is not None
-            and fact.at <= now
-            and (earliest is None or earliest.at - fact.at <= LULL_US)
-        ):
+        if subject is None or fact.at > now:
+            continue
+        if accusations.get(subject, fact).at - fact.at <= LULL_US:
             accusations[subject] = fact
     roots += [fact for subject, fact in accusations.items()
               if topic is None or topic == StoryTopic("accusation", subject)]  # fmt: skip
     roots.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq), reverse=True)
     return roots
-
-
-def _matches_filter(fact: Fact, topic: StoryTopic | None) -> bool:
-    if topic is None:
-        return True
-    payload = fact.payload
-    return (
-        topic.subject == "operation"
-        and isinstance(payload, OperationStarted)
-        and payload.key == topic.name
-    )
 
 
 def default_trace(index: TraceIndex, now: int) -> Story | None:
@@ -425,15 +395,11 @@ def concurrent_gossip(index: TraceIndex, story: Story, now: int) -> list[Concurr
             break
         if fact.id in drawn or fact.node not in story.participants:
             continue
-        match fact.payload:
-            case MessageSent(to=to, kind=kind) if kind in GOSSIP and to in story.participants:
-                arrival = next(
-                    (e for e in index.effects(fact) if isinstance(e.payload, MessageReceived)), None
-                )
-                lost = arrival is None and now - fact.at > LATE_US
-                messages.append(ConcurrentGossip(fact, to, arrival, lost))
-            case _:
-                pass
+        sent = fact.payload
+        if isinstance(sent, MessageSent) and sent.kind in GOSSIP and sent.to in story.participants:
+            arrival = _find_message_arrival(index, fact)
+            lost = arrival is None and now - fact.at > LATE_US
+            messages.append(ConcurrentGossip(fact, sent.to, arrival, lost))
     return messages
 
 

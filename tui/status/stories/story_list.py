@@ -69,10 +69,7 @@ def story_entries(
     current_id = entry_id(current, retained) if current is not None else ""
     background = {"write": ("a write", "accent"), "read": ("a read", "accent"), **_EXCHANGES}
     for name, (label, role) in background.items():
-        if (
-            name == current_id
-            or next(_background_trace_roots(index, retained, name, now), None) is not None
-        ):
+        if name == current_id or any(_background_trace_roots(index, retained, name, now)):
             entries.append(StoryEntry(name, BACKGROUND, (label,), role))
     return entries
 

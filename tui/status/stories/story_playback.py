@@ -260,11 +260,7 @@ def _next_trace_to_play(
         and since <= now < since + _playback_duration_us(playing, view) * retained.speed
     )
     shown_key = format_key(key.encode(errors="replace"))
-    own = [
-        story
-        for story in user_operations
-        if story.key == shown_key and changed_at <= story.began <= now
-    ]
+    own = [s for s in user_operations if s.key == shown_key and changed_at <= s.began <= now]
     if own:
         known = {story.root for story in retained.user_operations}
         current = next((s for s in own if playing is not None and s.root == playing.root), None)

@@ -11,10 +11,11 @@ from typing import Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.facts import Fact, FactId
+from cluster.facts import FactId
 from tui.names import Action
 from tui.status.stories.sequence import SequenceDiagram, sequence_diagram_of
 from tui.status.stories.story import (
+    BROWSABLE_MAX,
     FRESH_US,
     SETTLED_US,
     Story,
@@ -180,11 +181,8 @@ def _select_adjacent_entry(
     """
     if selection.only is not None:
         return select_adjacent_trace(view, now, selection, step)
-    index, kept, current = (
-        TraceIndex(view.trace),
-        _refreshed_saved_traces(view, now, selection),
-        displayed_trace(view, now, selection),
-    )
+    index, kept = TraceIndex(view.trace), _refreshed_saved_traces(view, now, selection)
+    current = displayed_trace(view, now, selection)
     entries = story_entries(index, kept, now, current)
     ids = [entry.id for entry in entries]
     current_id = entry_id(current, kept) if current is not None else ""
@@ -243,9 +241,7 @@ def visible_step_range(story: Story, selection: TraceSelection, limit: int = 0) 
     wanted = max(ZOOM_LEAST, count // ZOOM**selection.zoom) if selection.zoom else count
     wanted = min(wanted, count, limit or count)
     names = [step.id for step in story.steps]
-    position = (
-        names.index(selection.step) if selection.step is not None and selection.step in names else 0
-    )
+    position = names.index(selection.step) if selection.step in names else 0
     first = min(max(0, position - wanted // 2), count - wanted)
     return first, first + wanted
 
@@ -257,13 +253,10 @@ def displayed_trace(view: ClusterView, now: int, selection: TraceSelection) -> S
     index = TraceIndex(view.trace)
     story = selection.story
     if story is None or story.began > now:
+        saved = _refreshed_saved_traces(view, now, selection)
         if selection.only is not None:
-            return _latest_matching_trace(
-                index, _refreshed_saved_traces(view, now, selection), now, selection.only
-            )
-        return _most_relevant_trace(
-            view, _refreshed_saved_traces(view, now, selection), now
-        ) or default_trace(index, now)
+            return _latest_matching_trace(index, saved, now, selection.only)
+        return _most_relevant_trace(view, saved, now) or default_trace(index, now)
     root = index.fact(story.root)
     if root is None:
         return story
@@ -305,7 +298,7 @@ def select_adjacent_step(
     if story is None:
         return selection
     names = [story_step.id for story_step in story.steps]
-    if selection.step is not None and selection.step in names:
+    if selection.step in names:
         position = (names.index(selection.step) + direction) % len(names)
     else:
         position = 0 if direction > 0 else -1
@@ -334,7 +327,8 @@ def select_adjacent_trace(
     """Select the trace that began after (1) or before (-1) the displayed trace."""
     index = TraceIndex(view.trace)
     story = displayed_trace(view, now, selection)
-    roots = _matching_trace_roots(index, now, selection.only)[::-1]
+    count = ONLY_MAX if selection.only else BROWSABLE_MAX
+    roots = story_roots(index, now, count, selection.only)[::-1]
     if not roots:
         return selection
     names = [fact.id for fact in roots]
@@ -348,16 +342,11 @@ def select_adjacent_trace(
     return replace(selection, story=build_story(index, root, now), step=None)
 
 
-def _matching_trace_roots(index: TraceIndex, now: int, topic: StoryTopic | None) -> list[Fact]:
-    """Return the first event of each trace that matches the filter, newest first."""
-    return story_roots(index, now) if topic is None else story_roots(index, now, ONLY_MAX, topic)
-
-
 def _latest_matching_trace(
     index: TraceIndex, retained: SavedTraces, now: int, topic: StoryTopic
 ) -> Story | None:
     """Return the latest complete trace that matches the filter."""
-    if roots := _matching_trace_roots(index, now - SETTLED_US, topic):
+    if roots := story_roots(index, now - SETTLED_US, ONLY_MAX, topic):
         return build_story(index, roots[0], now)
     stories = (*reversed(retained.user_operations), retained.detection)
     return next((s for s in stories if s and s.began <= now and filter_for_trace(s) == topic), None)

@@ -116,8 +116,8 @@ def describe_step(step: TraceStep, story: Story) -> str:
         case ProbeMissed(target=target, waited_us=waited, asked=asked):
             others = f" and asks {joined(asked)} to probe it" if asked else ""
             return f"{fact.node} gets no ack from {target} in {latency(waited)}{others}"
-        case MemberChanged(claim=claim, reporter=teller):
-            source = f", as reported by {teller}" if teller not in (fact.node, "") else ""
+        case MemberChanged(claim=claim, reporter=reporter):
+            source = f", as reported by {reporter}" if reporter not in (fact.node, "") else ""
             return f"{fact.node} marks {claim.name} as {claim.state.word}{source}"
         case SuspicionRaised(subject=subject, accuser=accuser, evidence=evidence):
             reason = "refused a connection" if evidence == "refused" else "is silent"

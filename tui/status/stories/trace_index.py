@@ -159,9 +159,8 @@ class TraceIndex:
     def fact(self, name: FactId) -> Fact | None:
         """Return the fact with the given ID, or None if it is not in the trace."""
         for part in reversed(self._parts):
-            match = part.by_id.get(name)
-            if match is not None:
-                return match
+            if (fact := part.by_id.get(name)) is not None:
+                return fact
         return None
 
     def causes(self, fact: Fact) -> list[Fact]:

@@ -103,9 +103,8 @@ def with_operator_advice(view: ClusterView, incident: Incident) -> Incident:
     if not findings:
         return incident
     awaited = f"{incident.subject} to be restarted"
-    if any(
-        finding.outlook for finding in findings
-    ):  # The process is hung, so it might still recover.
+    if any(finding.outlook for finding in findings):
+        # The process is hung, so it might still recover.
         awaited = f"{incident.subject} or one of its replicas"
     stages = tuple(
         replace(stage, waiting_on=awaited, wait_code="restart")
@@ -143,9 +142,8 @@ def recent_starts_text(view: ClusterView, names: list[NodeId], now: int) -> str:
     ]
     clauses: list[str] = []
     if restarted:
-        clauses.append(
-            f"{with_verb(restarted, 'is', 'are')} back{_role_suffix_if_one_node(view, restarted)}"
-        )
+        suffix = role(view, restarted[0]) if len(restarted) == 1 else ""
+        clauses.append(f"{with_verb(restarted, 'is', 'are')} back{suffix}")
     if new_members:
         clauses.append(f"{with_verb(new_members, 'has', 'have')} joined")
     rest = [name for name in names if name not in restarted and name not in new_members]
@@ -161,10 +159,6 @@ def _joined_while_monitored(view: ClusterView, name: NodeId) -> bool:
     """Return whether a peer discovered the node after monitoring began."""
     beliefs = [node.beliefs.get(name) for node in view.nodes.values()]
     return any(belief is not None and belief.via != "boot" for belief in beliefs)
-
-
-def _role_suffix_if_one_node(view: ClusterView, names: list[NodeId]) -> str:
-    return role(view, names[0]) if len(names) == 1 else ""
 
 
 def role(view: ClusterView, name: NodeId) -> str:

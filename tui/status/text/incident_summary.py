@@ -59,9 +59,7 @@ def hint_outcome_texts(incidents: Sequence[Incident]) -> list[str]:
     stored = sum(i.stage("hints").count for i in incidents if not i.removed and not i.sides)
     delivered = sum(i.stage("returned").count for i in incidents)
     outcomes = [f"{counted(moved, 'hint')} sent to new replicas"] if moved else []
-    if (
-        delivered and not moved and delivered < stored
-    ):  # The remaining hints are on a node that is down.
+    if not moved and 0 < delivered < stored:  # The remaining hints are on a node that is down.
         return [f"{delivered:,} of {counted(stored, 'hint')} delivered"]
     return [*outcomes, f"{counted(delivered, 'hint')} delivered"] if delivered else outcomes
 
