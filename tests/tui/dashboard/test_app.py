@@ -230,7 +230,7 @@ async def test_the_help_lists_every_key_that_is_bound() -> None:
             and not key.simulated
             and key.action not in ("write", "next_ring", "step_mode")
         }
-        missing = {action: said for action, said in wanted.items() if said not in sheet}
+        missing = {action: phrase for action, phrase in wanted.items() if phrase not in sheet}
         assert not missing, "keys of home that its sheet does not list"
         await pilot.press("escape")
         await see(pilot, lambda: "Main shortcuts" not in shown(app))

@@ -145,11 +145,11 @@ async def test_successful_command_clears_the_previous_error() -> None:
     app = dashboard(DEAD)
     async with app.run_test(size=(120, 36)) as pilot:
         await see_cluster(pilot)
-        for wrong, said in (("node n99", "'n99'"), ("at 25:00", "25:00")):
+        for wrong, expected in (("node n99", "'n99'"), ("at 25:00", "25:00")):
             await pilot.press("colon", *letters(wrong), "enter")
-            await see(pilot, lambda said=said: said in shown(app).splitlines()[-1])
+            await see(pilot, lambda expected=expected: expected in shown(app).splitlines()[-1])
             await pilot.press("colon", *letters("theme light"), "enter")
-            await see(pilot, lambda said=said: said not in shown(app).splitlines()[-1])
+            await see(pilot, lambda expected=expected: expected not in shown(app).splitlines()[-1])
         moment = clock(app.displayed_scene(), app.displayed_scene().now, 0)
         await pilot.press("colon", *letters("at 00:00:01"), "enter")
         await see_text(pilot, EARLIEST_MOMENT)

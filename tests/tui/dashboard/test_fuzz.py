@@ -61,7 +61,7 @@ def incident(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def seed() -> int:
-    """Return the seed, which FUZZ_SEED overrides."""
+    """Return the random seed. The environment variable FUZZ_SEED overrides the default."""
     return int(os.environ.get("FUZZ_SEED", "1"))
 
 
@@ -69,8 +69,8 @@ async def over_the_incident(path: Path, number: int, times: int) -> None:
     async def nothing(_take: FactSink) -> tuple[FactSource, None]:
         return RecordedFacts(()), None
 
-    said = f"FUZZ_SEED={number} over the incident"
-    print(said)
+    run_label = f"FUZZ_SEED={number} over the incident"
+    print(run_label)
     with Recording(path) as timeline:
         app = Kept(
             nothing,
@@ -81,7 +81,7 @@ async def over_the_incident(path: Path, number: int, times: int) -> None:
         )
         async with app.run_test(size=(120, 36)) as pilot:
             await see(pilot, lambda: bool(app.displayed_scene().view.nodes))
-            await play(pilot, Random(number), times, said)
+            await play(pilot, Random(number), times, run_label)
 
 
 async def over_a_world(number: int, times: int) -> None:
@@ -90,8 +90,8 @@ async def over_a_world(number: int, times: int) -> None:
     async def begin(_take: FactSink) -> tuple[FactSource, FaultInjector]:
         return source, source
 
-    said = f"FUZZ_SEED={number} over a world"
-    print(said)
+    run_label = f"FUZZ_SEED={number} over a world"
+    print(run_label)
     app = Kept(
         begin, DashboardOptions(title="sim"), now=lambda view: max(source.now, view.at), clockwork=source,
         environ=COLOUR,
@@ -104,7 +104,7 @@ async def over_a_world(number: int, times: int) -> None:
                     break
                 await pilot.pause(0.1)
             await see_screen(pilot, "home")
-            await play(pilot, Random(number), times, said)
+            await play(pilot, Random(number), times, run_label)
     finally:
         await source.stop()
 

@@ -10,7 +10,7 @@ import pytest
 from tui.dashboard.heap import OLDER_AFTER, OLDEST_AFTER, YOUNG_MIN, collect_garbage
 
 
-class Knot:
+class CyclicObject:
     """An object in a reference cycle."""
 
     def __init__(self) -> None:
@@ -23,10 +23,10 @@ def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None
     gc.set_threshold(10_000_000, 1_000, 1_000)
     try:
         gc.collect()
-        aged = [Knot()]
+        aged = [CyclicObject()]
         last = weakref.ref(aged[0])
         for moment in range((OLDER_AFTER + 1) * (OLDEST_AFTER + 2)):
-            young = [Knot() for _ in range(YOUNG_MIN)]
+            young = [CyclicObject() for _ in range(YOUNG_MIN)]
             first = weakref.ref(young[0])
             del young
             collect_garbage()
@@ -41,7 +41,7 @@ def test_cycles_are_collected_although_gc_thresholds_are_never_reached() -> None
 @pytest.mark.slow
 def test_collection_is_skipped_when_there_is_little_garbage() -> None:
     gc.collect()
-    knot = weakref.ref(Knot())
+    knot = weakref.ref(CyclicObject())
     collect_garbage()
     assert knot() is not None
     gc.collect()

@@ -1,4 +1,6 @@
-"""Writing and reading keys from the dashboard, and the views that must stay read-only."""
+"""Tests that the user can read and write keys from the dashboard, and that a read-only dashboard
+rejects writes.
+"""
 
 from __future__ import annotations
 

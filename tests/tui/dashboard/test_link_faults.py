@@ -1,4 +1,6 @@
-"""Tests of link faults on an attached cluster: injection at both ends, undo and errors."""
+"""Tests of cutting network links in a cluster that the dashboard didn't start. They cover the
+requests to both nodes of a link, undo and errors.
+"""
 
 from __future__ import annotations
 
@@ -22,8 +24,10 @@ from tui.view.model import ClusterView
 N1, N2, N3 = NodeId("n1"), NodeId("n2"), NodeId("n3")
 
 
-class Ward:
-    """Three fake HTTP APIs that store faults, as nodes with --allow-faults do."""
+class FakeNodes:
+    """Three fake HTTP servers that accept and record fault injection requests, like nodes that were
+    started with --allow-faults.
+    """
 
     def __init__(self) -> None:
         self.cut: dict[str, set[str]] = {"n1": set(), "n2": set(), "n3": set()}
@@ -43,8 +47,8 @@ class Ward:
 
 
 @asynccontextmanager
-async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[Ward]:
-    kept = Ward()
+async def ward(allowing: tuple[NodeId, ...] = (N1, N2, N3)) -> AsyncGenerator[FakeNodes]:
+    kept = FakeNodes()
     app = web.Application()
     app.router.add_post("/{name}/fault", kept.fault)
     runner = web.AppRunner(app)

@@ -1,4 +1,4 @@
-"""Tests of which changes to the cluster view cause a prompt repaint."""
+"""Tests of which changes to the cluster's state make the dashboard repaint without delay."""
 
 from __future__ import annotations
 

@@ -33,7 +33,9 @@ def test_every_screen_has_a_painter() -> None:
 
 @pytest.mark.slow
 def test_every_painter_is_preloaded() -> None:
-    """The check needs a new process, because this process has imported all painters."""
+    """Run the check in a new process, because the test process has already imported the modules
+    that draw the screens.
+    """
     done = subprocess.run(
         [sys.executable, "-c", READS_ALL], capture_output=True, text=True, timeout=120, check=False
     )

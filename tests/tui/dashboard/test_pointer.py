@@ -1,4 +1,6 @@
-"""Tests of mouse input and tab navigation, which use the same hit regions."""
+"""Tests of mouse input and of navigation with the Tab key. Both use the same clickable regions of
+the screen.
+"""
 
 from __future__ import annotations
 
@@ -99,7 +101,8 @@ async def test_wheel_selects_nodes_and_scrolls_the_log_and_help() -> None:
         await pilot.press("6")
         await see_screen(pilot, "events")
         await see_cluster(pilot)
-        await pilot.press("slash", "n", "enter")  # Only the single reports overflow the panel.
+        # With a filter, similar log lines aren't merged, so the log is long enough to scroll.
+        await pilot.press("slash", "n", "enter")
         await see(pilot, lambda: "n4" in shown(app).splitlines()[21])
         newest = shown(app).splitlines()[21]
         await turn(pilot, -1, (10, 6))

@@ -1,4 +1,6 @@
-"""The dashboard's keys and commands during a network split of a simulated cluster."""
+"""Tests of the dashboard's keyboard shortcuts and commands while a simulated cluster has a network
+partition.
+"""
 
 from __future__ import annotations
 

@@ -109,7 +109,9 @@ async def test_keys_step_through_a_write_and_undo_a_kill_on_every_tab() -> None:
 
 @asynccontextmanager
 async def opened(fragment: str):
-    """Yield a dashboard that has replayed a link, and its pilot."""
+    """Open the simulation that a URL fragment describes, and yield the dashboard and the Textual
+    `Pilot` that controls it.
+    """
     link = parse_link(f"#rooms=0&answers_per_s=0&{fragment}")
     source = SimSource(link.setup, link=link)
 

@@ -50,8 +50,8 @@ class Terminal:
 
     def colours(self) -> list[str]:
         """Return the colour codes on the screen (SGR 30 to 48, 90 to 107)."""
-        told = self._tmux("capture-pane", "-e", "-p", check=False)
-        codes = re.findall(r"\x1b\[([0-9;]*)m", told)
+        captured = self._tmux("capture-pane", "-e", "-p", check=False)
+        codes = re.findall(r"\x1b\[([0-9;]*)m", captured)
         return [code for code in codes if COLOURS.search(code)]
 
     def reversed_text(self) -> str:
@@ -124,7 +124,9 @@ def runs(pid: int) -> bool:
 
 
 def assert_nodes_are_independent(children: list[str]) -> None:
-    """Check that each node has its own command line and session, and no file of the terminal."""
+    """Check that each node process has its own command line and Unix session, and has no open file
+    descriptor for the terminal.
+    """
     lines = {pid: Path(f"/proc/{pid}/cmdline").read_text().rstrip("\0") for pid in children}
     pattern = re.compile(r"-m cluster --stdin-guard --name (n\d) --data ")
     names = {pid: found[1] for pid, line in lines.items() if (found := pattern.search(line))}

@@ -1,4 +1,6 @@
-"""Tests of how `fold` reconstructs the paths of broadcasts from node events in any order."""
+"""Tests that the dashboard reconstructs the route of each broadcast message, regardless of the
+order in which the nodes' events arrive.
+"""
 
 from __future__ import annotations
 
@@ -19,8 +21,8 @@ from tui.view.model import BROADCASTS_MAX, TOPICS_SEEN_MAX, ClusterView
 N1, N2, N3, N4 = map(NodeId, ("n1", "n2", "n3", "n4"))
 
 
-class Telling:
-    """Builds facts of several nodes, with a separate sequence number for each node."""
+class FactBuilder:
+    """Builds the events that several nodes report, and numbers each node's events separately."""
 
     def __init__(self) -> None:
         self.facts: list[Fact] = []
@@ -43,20 +45,20 @@ class Telling:
         at: int = 1_000,
         mended: bool = False,
     ) -> None:
-        said = TopicDelivered("show", N1, 7, number, came_from, hops, 60, at, mended)
-        self.say(node, said, at)
+        delivery = TopicDelivered("show", N1, 7, number, came_from, hops, 60, at, mended)
+        self.say(node, delivery, at)
 
     def view(self) -> ClusterView:
         return fold(ClusterView(), self.facts)
 
 
-def broadcast() -> Telling:
-    telling = Telling()
-    telling.publish(1)
-    telling.arrive(N2, 1)
-    telling.arrive(N3, 1, N2, 2, at=2_000)
-    telling.arrive(N4, 1, N2, 2, at=900_000, mended=True)
-    return telling
+def broadcast() -> FactBuilder:
+    builder = FactBuilder()
+    builder.publish(1)
+    builder.arrive(N2, 1)
+    builder.arrive(N3, 1, N2, 2, at=2_000)
+    builder.arrive(N4, 1, N2, 2, at=900_000, mended=True)
+    return builder
 
 
 def test_broadcast_path_lists_links_in_hop_order() -> None:
@@ -71,10 +73,10 @@ def test_broadcast_path_lists_links_in_hop_order() -> None:
 
 
 def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
-    telling = Telling()
-    telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
-    telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
-    view = telling.view()
+    builder = FactBuilder()
+    builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
+    builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60}), at=5)
+    view = builder.view()
     assert [(b.network_message_count, b.delivery_count) for b in view.broadcasts["show"]] == [
         (180, 240),
         (60, 120),
@@ -87,45 +89,45 @@ def test_per_subscriber_broadcast_counts_its_network_messages() -> None:
 
 @given(st.randoms(use_true_random=False))
 def test_broadcast_path_does_not_depend_on_fact_order(rng: Random) -> None:
-    telling = broadcast()
+    builder = broadcast()
     late = next(
-        f for f in telling.facts if isinstance(f.payload, TopicDelivered) and f.payload.recovered
+        f for f in builder.facts if isinstance(f.payload, TopicDelivered) and f.payload.recovered
     )
-    others = [fact for fact in telling.facts if fact is not late]
+    others = [fact for fact in builder.facts if fact is not late]
     mixed = [*rng.sample(others, len(others)), late]
     view = ClusterView()
     while mixed:
         count = rng.randint(1, len(mixed))
         view = fold(view, mixed[:count])
         del mixed[:count]
-    assert view.broadcasts == telling.view().broadcasts
+    assert view.broadcasts == builder.view().broadcasts
 
 
 def test_old_messages_delivered_to_a_new_node_evict_no_broadcast() -> None:
-    telling = broadcast()
+    builder = broadcast()
     for number in range(100, 140):
-        telling.arrive(N4, number, mended=True)
-    assert [b.number for b in telling.view().broadcasts["show"]] == [1]
+        builder.arrive(N4, number, mended=True)
+    assert [b.number for b in builder.view().broadcasts["show"]] == [1]
 
 
 def test_only_recent_broadcasts_of_recent_topics_are_kept() -> None:
-    telling = Telling()
-    telling.publish(1, "first")
+    builder = FactBuilder()
+    builder.publish(1, "first")
     for number in range(2, 200):
-        telling.publish(number, f"topic {number % (TOPICS_SEEN_MAX + 10)}", at=number)
+        builder.publish(number, f"topic {number % (TOPICS_SEEN_MAX + 10)}", at=number)
     for number in range(200, 230):
-        telling.publish(number, "show", at=number)
-    known = telling.view().broadcasts
+        builder.publish(number, "show", at=number)
+    known = builder.view().broadcasts
     assert len(known) == TOPICS_SEEN_MAX
     assert "first" not in known
     assert [b.number for b in known["show"]] == list(range(230 - BROADCASTS_MAX, 230))
 
 
 def test_only_repaired_deliveries_are_logged_with_a_rate_limit() -> None:
-    telling = broadcast()
-    telling.publish(2, at=5)
-    telling.arrive(N4, 2, N2, 2, at=900_001, mended=True)
-    assert [(line.node, re.findall(r"n\d", line.text)) for line in telling.view().events] == [
+    builder = broadcast()
+    builder.publish(2, at=5)
+    builder.arrive(N4, 2, N2, 2, at=900_001, mended=True)
+    assert [(line.node, re.findall(r"n\d", line.text)) for line in builder.view().events] == [
         (N4, ["n1", "n2"])
     ]
 
@@ -135,16 +137,16 @@ def test_node_row_has_the_topic_counts_of_its_last_pulse() -> None:
     pulse = PulseReported(
         250_000, 0, OperationRates(), {}, {}, {}, 0, 0, 0, 0, 0, (), {}, "", "", 0, 0, topics=tally
     )
-    telling = Telling()
-    telling.say(N2, pulse)
-    assert telling.view().nodes[N2].topics == tally
+    builder = FactBuilder()
+    builder.say(N2, pulse)
+    assert builder.view().nodes[N2].topics == tally
 
 
 @pytest.mark.wording
 def test_log_lines_about_broadcasts_have_this_wording() -> None:
-    telling = broadcast()
-    telling.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
-    assert {line.text for line in telling.view().events} == {
+    builder = broadcast()
+    builder.say(N1, TopicPublished("show", 0, 500, 60, {N2: 60, N3: 120}))
+    assert {line.text for line in builder.view().events} == {
         "recovered a message of n1 on show from n2",
         "published to 240 subscribers of show separately: 180 messages on the wire",
     }

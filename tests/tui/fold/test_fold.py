@@ -58,7 +58,7 @@ def fact(seq: int, payload: Payload, node: NodeId = N1, epoch: int = 7, at: int 
     return Fact(node, epoch, seq, at + seq, at + seq, payload)
 
 
-def told(*payloads: Payload, node: NodeId = N1) -> ClusterView:
+def view_after(*payloads: Payload, node: NodeId = N1) -> ClusterView:
     """Return the cluster view after one node has reported these events."""
     return fold(ClusterView(), [fact(seq, p, node) for seq, p in enumerate(payloads, 1)])
 
@@ -70,7 +70,7 @@ def test_every_kind_of_fact_has_an_example() -> None:
 
 @pytest.mark.parametrize("payload", EVERY, ids=lambda p: type(p).__name__)
 def test_any_fact_can_be_the_first_one(payload: Payload) -> None:
-    view = told(payload)
+    view = view_after(payload)
     assert view.facts == 1
     assert view.at == START + 1
     fold(view, [fact(seq, p) for seq, p in enumerate(EVERY, 2)])
@@ -97,7 +97,7 @@ def test_node_row_reflects_the_reports_of_its_node() -> None:
 
 def test_nodes_are_sorted_in_natural_order() -> None:
     claims = [replace(CLAIM, name=NodeId(f"n{i}")) for i in (10, 9, 2)]
-    view = told(*(MemberChanged(c, None, "gossip", N1) for c in claims))
+    view = view_after(*(MemberChanged(c, None, "gossip", N1) for c in claims))
     assert list(view.nodes) == ["n1", "n2", "n9", "n10"]
 
 
@@ -114,17 +114,17 @@ def test_view_does_not_depend_on_batch_size(batch: int) -> None:
 @settings(max_examples=8, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), again=st.floats(0.0, 0.3))
 def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
-    """After a reconnection, a node can resend its latest facts in their original order."""
+    """After a reconnection, a node can resend its latest events in their original order."""
     random = Random(seed)
     start = view_at(KILLED - SECOND)
     facts = [f for f in story() if start.at < f.at <= DEAD]
     view = start
-    said: dict[NodeId, list[Fact]] = {}
+    facts_by_node: dict[NodeId, list[Fact]] = {}
     for new in facts:
         view = fold(view, [new])
-        said.setdefault(new.node, []).append(new)
+        facts_by_node.setdefault(new.node, []).append(new)
         if random.random() < again:
-            view = fold(view, said[new.node][-random.randrange(1, 9) :])
+            view = fold(view, facts_by_node[new.node][-random.randrange(1, 9) :])
     assert view == fold(start, facts)
 
 
@@ -132,7 +132,7 @@ def test_duplicate_facts_are_ignored(seed: int, again: float) -> None:
 @settings(max_examples=12, phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32), jitter_ms=st.integers(1, 80))
 def test_view_tolerates_reordering_between_nodes(seed: int, jitter_ms: int) -> None:
-    """Delay facts by up to `jitter_ms`, but keep the order of each node's facts."""
+    """Delay each event by up to `jitter_ms`, but keep the events of each node in order."""
     start = view_at(KILLED - SECOND)
     facts = [f for f in story() if start.at < f.at <= RECOVERED]
     mixed = shuffled(facts, Random(seed), jitter_ms * 1_000)
@@ -163,7 +163,7 @@ def shuffled(facts: list[Fact], random: Random, jitter_us: int) -> list[Fact]:
 
 
 def test_snapshot_is_applied_although_it_repeats_a_sequence_number() -> None:
-    view = told(NodeStarted("demo", 1, 0), EVERY[2])
+    view = view_after(NodeStarted("demo", 1, 0), EVERY[2])
     again = replace(fact(2, EVERY[2]), payload=replace(EVERY[2], keys=99))
     assert fold(view, [again]).nodes[N1].keys == 99
     assert fold(view, [again]).facts == view.facts
@@ -199,12 +199,12 @@ def test_send_and_receive_facts_are_joined_in_either_order() -> None:
 
 
 def test_unreceived_message_stays_open() -> None:
-    view = told(MessageSent(3, N2, "ping", 0))
+    view = view_after(MessageSent(3, N2, "ping", 0))
     assert next(iter(view.messages.values())).received_at == 0
 
 
 def test_received_message_updates_last_heard_time() -> None:
-    view = told(MessageReceived(N2, 4, 3, "ping"))
+    view = view_after(MessageReceived(N2, 4, 3, "ping"))
     assert view.nodes[N1].heard == {N2: START + 1}
 
 
@@ -227,13 +227,13 @@ def test_a_suspicion_has_its_deadline_whichever_fact_comes_first() -> None:
     changed = MemberChanged(CLAIM, MemberState.ALIVE, "probe", N1)
     raised = SuspicionRaised(N2, 7, 1, N1, "silent", START + SECOND)
     for order in ([changed, raised], [raised, changed]):
-        belief = told(*order).nodes[N1].beliefs[N2]
+        belief = view_after(*order).nodes[N1].beliefs[N2]
         assert belief.state is MemberState.SUSPECT
         assert belief.deadline == START + SECOND
 
 
 def test_higher_incarnation_keeps_the_start_time_of_a_belief() -> None:
-    first = told(MemberChanged(CLAIM, None, "probe", N1))
+    first = view_after(MemberChanged(CLAIM, None, "probe", N1))
     again = MemberChanged(replace(CLAIM, incarnation=2), MemberState.SUSPECT, "gossip", N2)
     belief = fold(first, [fact(9, again)]).nodes[N1].beliefs[N2]
     assert (belief.since, belief.incarnation) == (START + 1, 2)
@@ -257,33 +257,33 @@ def test_neither_the_lab_nor_the_observer_is_a_node() -> None:
 
 
 def test_local_health_degradation_and_recovery_are_each_logged_once() -> None:
-    view = told(
+    view = view_after(
         HealthChanged(0, 1, "late"), HealthChanged(1, 3, "unheard"), HealthChanged(3, 2, "answered")
     )
     assert view.nodes[N1].health == 2
     assert [e.tone for e in view.events] == ["warn"]
-    view = told(HealthChanged(0, 1, "late"), HealthChanged(1, 0, "answered"))
+    view = view_after(HealthChanged(0, 1, "late"), HealthChanged(1, 0, "answered"))
     assert view.nodes[N1].health == 0
     assert [e.tone for e in view.events] == ["warn", "good"]
 
 
 def test_flapping_member_is_logged() -> None:
-    (line,) = told(MemberFlapped(N2, 3, 30 * SECOND)).events
+    (line,) = view_after(MemberFlapped(N2, 3, 30 * SECOND)).events
     assert {"n2", "3", "30.0"} <= set(line.text.split())
 
 
 def test_next_fact_marks_a_disconnected_node_as_connected() -> None:
-    view = told(NodeStarted("demo", 1, 0))
+    view = view_after(NodeStarted("demo", 1, 0))
     closed = fold(view, [Fact(OBSERVER, 1, 1, START + 50, 0, WindowClosed(N1))])
     assert not closed.nodes[N1].connected
     assert fold(closed, [fact(2, StallNoticed(1))]).nodes[N1].connected
 
 
 def test_lost_facts_are_counted_and_logged() -> None:
-    view = told(FactsLost(12))
+    view = view_after(FactsLost(12))
     assert view.lost == 12
     assert "12" in view.events[-1].text
-    assert told(FactsLost(0)).events == ()
+    assert view_after(FactsLost(0)).events == ()
 
 
 def test_successful_audit_is_logged() -> None:
@@ -355,7 +355,7 @@ def test_generated_facts_have_consecutive_sequence_numbers() -> None:
 
 @pytest.mark.wording
 def test_log_lines_about_nodes_have_this_wording() -> None:
-    view = told(
+    view = view_after(
         HealthChanged(0, 1, "late"),
         HealthChanged(1, 0, "answered"),
         MemberFlapped(N2, 3, 30 * SECOND),

@@ -56,8 +56,8 @@ N1, N2 = NodeId("n1"), NodeId("n2")
 Tell = Callable[[], tuple[Fact, ...]]
 
 
-def told(*steps: tuple[NodeId, Payload]) -> ClusterView:
-    """Return the view after these facts, which are ten milliseconds apart."""
+def view_after(*steps: tuple[NodeId, Payload]) -> ClusterView:
+    """Return the cluster view after the nodes have reported these events, 10 ms apart."""
     seq: dict[NodeId, int] = {}
     facts: list[Fact] = []
     for index, (node, payload) in enumerate(steps):
@@ -77,7 +77,9 @@ def where(view: ClusterView, room: str = "room-7") -> dict[NodeId, str]:
 
 
 def recount(view: ClusterView) -> None:
-    """Assert that the room totals match a recount."""
+    """Assert that the view's incrementally updated room counts equal counts that are computed from
+    scratch.
+    """
     held: dict[NodeId, int] = {}
     odd: set[str] = set()
     for room in view.rooms.by_name.values():
@@ -95,8 +97,8 @@ def recount(view: ClusterView) -> None:
 
 def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
     claim = (N1, NameClaimed("room-7", Token(1, N1, 7), NO_TOKEN))
-    assert where(told(claim)) == {N1: "starting"}
-    view = told(claim, started(N1, 1))
+    assert where(view_after(claim)) == {N1: "starting"}
+    view = view_after(claim, started(N1, 1))
     assert where(view) == {N1: "serving"}
     assert view.rooms.irregular == {}
     assert "room-7" in view.events[-1].text
@@ -105,11 +107,11 @@ def test_room_is_starting_after_its_claim_and_serving_after_its_start() -> None:
 def test_handoff_moves_the_room_and_records_its_downtime() -> None:
     begin = (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120))
     end = (N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2))
-    view = told(started(N1, 1), begin)
+    view = view_after(started(N1, 1), begin)
     assert where(view) == {N1: "moving"}
     flight = view.rooms.latest_moves["room-7"]
     assert (flight.source, flight.to, flight.ended) == (N1, N2, 0)
-    view = told(started(N1, 1), begin, started(N2, 2, "moved"), end)
+    view = view_after(started(N1, 1), begin, started(N2, 2, "moved"), end)
     assert where(view) == {N2: "serving"}
     flight = view.rooms.latest_moves["room-7"]
     assert flight.ended
@@ -123,14 +125,14 @@ def test_handoff_facts_are_accepted_in_any_order() -> None:
     end = (N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2))
     start = started(N2, 2, "moved")
     for order in ([begin, start, end], [start, begin, end], [begin, end, start]):
-        view = told(started(N1, 1), *order)
+        view = view_after(started(N1, 1), *order)
         assert where(view) == {N2: "serving"}
         assert view.rooms.irregular == {}
         recount(view)
 
 
 def test_stopping_a_duplicate_is_one_event_and_no_downtime() -> None:
-    view = told(
+    view = view_after(
         started(N1, 1),
         started(N2, 2, "died"),
         (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120)),
@@ -144,7 +146,7 @@ def test_stopping_a_duplicate_is_one_event_and_no_downtime() -> None:
 
 
 def test_failed_handoff_leaves_the_room_on_its_node() -> None:
-    view = told(
+    view = view_after(
         started(N1, 1),
         (N1, RoomMoveBegan("room-7", Token(1, N1, 7), N2, 120)),
         (N1, RoomMoveFailed("room-7", Token(1, N1, 7), N2, "n2 is leaving")),
@@ -155,25 +157,25 @@ def test_failed_handoff_leaves_the_room_on_its_node() -> None:
 
 def test_a_crashed_room_has_no_process_until_it_starts_again() -> None:
     crash = (N1, RoomExited("room-7", Token(1, N1, 7), "crashed", "it was asked to"))
-    view = told(started(N1, 1), crash)
+    view = view_after(started(N1, 1), crash)
     assert where(view) == {N1: "starting"}
     assert view.events[-1].tone == "bad"
-    assert where(told(started(N1, 1), crash, started(N1, 2, "crashed"))) == {N1: "serving"}
+    assert where(view_after(started(N1, 1), crash, started(N1, 2, "crashed"))) == {N1: "serving"}
 
 
 def test_a_closed_room_is_forgotten() -> None:
-    view = told(started(N1, 1), (N1, RoomExited("room-7", Token(1, N1, 7), "closed")))
+    view = view_after(started(N1, 1), (N1, RoomExited("room-7", Token(1, N1, 7), "closed")))
     assert view.rooms.by_name == {}
     recount(view)
 
 
 def test_exit_of_an_older_process_does_not_stop_a_newer_process() -> None:
-    view = told(started(N1, 3), (N1, RoomExited("room-7", Token(2, N1, 7), "lost")))
+    view = view_after(started(N1, 3), (N1, RoomExited("room-7", Token(2, N1, 7), "lost")))
     assert where(view) == {N1: "serving"}
 
 
 def test_two_nodes_that_serve_one_name_are_both_shown() -> None:
-    view = told(started(N1, 1), started(N2, 2, "died"))
+    view = view_after(started(N1, 1), started(N2, 2, "died"))
     assert where(view) == {N1: "serving", N2: "serving"}
     assert "room-7" in view.rooms.irregular
     old = view.rooms.by_name["room-7"].instances[0]
@@ -183,28 +185,28 @@ def test_two_nodes_that_serve_one_name_are_both_shown() -> None:
 def test_fenced_process_does_not_serve_until_it_wins() -> None:
     fence = (N1, NameFenced("room-7", Token(1, N1, 7), Token(2, N2, 7)))
     win = (N1, NameWon("room-7", Token(3, N1, 7), Token(2, N2, 7)))
-    fenced = told(started(N1, 1), fence)
+    fenced = view_after(started(N1, 1), fence)
     assert where(fenced) == {N1: "starting"}
     assert fenced.rooms.by_name["room-7"].instances[0].superseded_at
-    assert where(told(started(N1, 1), fence, win)) == {N1: "serving"}
+    assert where(view_after(started(N1, 1), fence, win)) == {N1: "serving"}
 
 
 def test_failed_room_that_is_reopened_elsewhere_has_one_location() -> None:
     failed = (N1, RoomExited("room-7", Token(1, N1, 7), "failed"))
-    view = told(started(N1, 1), failed, started(N2, 2))
+    view = view_after(started(N1, 1), failed, started(N2, 2))
     assert where(view) == {N2: "serving"}
     assert view.rooms.irregular == {}
 
 
 def test_checkpoint_updates_only_the_size() -> None:
-    view = told(started(N1, 1), (N1, RoomCheckpointed("room-7", Token(1, N1, 7), 999, 3)))
+    view = view_after(started(N1, 1), (N1, RoomCheckpointed("room-7", Token(1, N1, 7), 999, 3)))
     room = view.rooms.by_name["room-7"]
     assert room.instances[0].bytes == 999
     assert len(room.trail) == 1
 
 
 def test_move_of_an_unknown_room_creates_no_room() -> None:
-    view = told((N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2)))
+    view = view_after((N1, RoomMoved("room-7", Token(1, N1, 7), N2, 120, 4_000, 2)))
     assert view.rooms.by_name == {}
 
 
@@ -247,7 +249,7 @@ def test_room_stays_on_a_dead_node_until_it_serves_elsewhere() -> None:
 
 
 def test_rooms_restarted_on_a_returning_node_count_as_recovered() -> None:
-    view = told(started(N1, 1))
+    view = view_after(started(N1, 1))
     lab = Fact(LAB, 1, 1, START + SECOND, 0, ProcessObserved(N1, "gone", 0, Address("")))
     born = Fact(N1, 8, 1, START + 2 * SECOND, 0, NodeStarted("demo", 1, 0))
     again = RoomStarted("room-7", "quiz", Token(2, N1, 8), "died", 120, 1_000)
@@ -349,7 +351,7 @@ def test_rooms_tolerate_reordering_between_nodes(tell: Tell, seed: int, jitter_m
 @settings(phases=UNSHRUNK)
 @given(seed=st.integers(0, 2**32))
 def test_room_totals_match_a_recount_for_arbitrary_facts(seed: int) -> None:
-    """The facts are in arbitrary order and come from running and stopped nodes."""
+    """The events arrive in random order, and come from both running and stopped nodes."""
     random = Random(seed)
     nodes = [NodeId(f"n{i}") for i in range(1, 5)]
     seq = dict.fromkeys((*nodes, LAB), 0)
@@ -404,9 +406,11 @@ def test_log_lines_about_rooms_have_this_wording() -> None:
     moved = (N1, RoomMoved("room-7", token, N2, 120, 4_000, 2))
     lost = (N1, NameLost("room-7", token, N2))
     lines = {
-        "opened room-7": told(started(N1, 1)),
-        "moved room-7 to n2: 4.0 ms of downtime, 2 messages forwarded": told(started(N1, 1), moved),
-        "stopped a duplicate of room-7 after a merge on n2": told(started(N1, 1), lost),
+        "opened room-7": view_after(started(N1, 1)),
+        "moved room-7 to n2: 4.0 ms of downtime, 2 messages forwarded": view_after(
+            started(N1, 1), moved
+        ),
+        "stopped a duplicate of room-7 after a merge on n2": view_after(started(N1, 1), lost),
         "rooms restarted on 4 nodes, 1.5 s after it was killed, the last after 2.0 s": view_at(
             HOME_AGAIN, thousand
         ),

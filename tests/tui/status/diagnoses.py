@@ -1,4 +1,6 @@
-"""Helpers that let tests assert on findings without reading their wording."""
+"""Helpers that let tests check the results of health checks by their codes, node names and numbers,
+so that the tests don't depend on the wording of messages.
+"""
 
 from __future__ import annotations
 

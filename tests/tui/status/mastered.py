@@ -1,6 +1,5 @@
-"""Scripted facts of clusters that have masters.
-
-They use the times of `tests.tui.story`. At `KILLED`, the network splits or the master dies.
+"""Scripted event sequences for clusters that have a master. The time constants come from
+`tests.tui.story`. At the time `KILLED`, the network is partitioned or the master fails.
 """
 
 from __future__ import annotations
@@ -79,8 +78,8 @@ class Court:
 
 @lru_cache(maxsize=1)
 def two_masters() -> tuple[Fact, ...]:
-    """Return a split of a `failover` cluster: n3 becomes a second master, and steps down after the
-    heal.
+    """Return the events of a network partition in a `failover` cluster. n3 becomes a second master,
+    and steps down after the partition is healed.
     """
     court = Court("failover")
     teller = court.teller
@@ -98,7 +97,9 @@ def two_masters() -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def no_majority() -> tuple[Fact, ...]:
-    """Return a split of a `majority` cluster: n1 steps down, and n3 is elected."""
+    """Return the events of a network partition in a `majority` cluster. The master n1 steps down,
+    and n3 is elected.
+    """
     court = Court("majority")
     teller = court.teller
     court.split()
@@ -126,8 +127,8 @@ def _death(kind: ArchitectureName) -> tuple[Fact, ...]:
 
 @lru_cache(maxsize=1)
 def single_death() -> tuple[Fact, ...]:
-    """Return a `single` cluster whose node with all data is killed, while the other nodes keep
-    running.
+    """Return the events of a cluster that stores all data on one node. That node is killed, and the
+    other nodes keep running.
     """
     return _death("single")
 

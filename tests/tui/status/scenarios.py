@@ -1,4 +1,6 @@
-"""Named states of a cluster. The tests of findings and the test of their wording share them."""
+"""Sample cluster states, shared by the tests of the health checks and the test of their message
+texts.
+"""
 
 from __future__ import annotations
 
@@ -106,10 +108,10 @@ def disks_full(*refusing: str, answered: int = 13, of: int = 13, until: int = EN
             refused = PersistFailed(FULL)
             lines += [(at + i * MS, NodeId(n), refused) for n in refusing for i in range(5)]
         teller.beat(at, at + 250 * MS)
-    told = {at for at, _, _ in lines}
+    report_times = {at for at, _, _ in lines}
     teller.facts = [
         f for f in teller.facts
-        if not (isinstance(f.payload, WorkloadCounted) and min(told) <= f.at)
+        if not (isinstance(f.payload, WorkloadCounted) and min(report_times) <= f.at)
     ]  # fmt: skip
     for at, node, payload in lines:
         teller.say(node, at, payload)
@@ -144,22 +146,24 @@ def without(view: ClusterView, *lost: str, state: MemberState = MemberState.DEAD
     return replace(view, nodes=rows)
 
 
-def began_again(*strange: NodeId, refused_at: int = 0) -> ClusterView:
-    """Return a view in which these nodes restarted unnoticed, and each side marks the other dead."""
+def began_again(*restarted: NodeId, refused_at: int = 0) -> ClusterView:
+    """Return a view of three nodes in which the `restarted` nodes have restarted without rejoining.
+    These nodes and the remaining nodes consider each other dead.
+    """
     three = quiet(3)
     rows = dict(three.nodes)
     for name, node in three.nodes.items():
-        apart = {n for n in rows if (n in strange) != (name in strange)}
+        apart = {n for n in rows if (n in restarted) != (name in restarted)}
         beliefs = {
             other: replace(held, state=MemberState.DEAD, since=three.at - 2 * SECOND)
             if other in apart
-            else replace(held, epoch=held.epoch + (other in strange))
+            else replace(held, epoch=held.epoch + (other in restarted))
             for other, held in node.beliefs.items()
         }
         drops = {three.nodes[other].gossip: refused_at for other in apart if refused_at}
         began = node.started_at - 60 * SECOND
         rows[name] = replace(node, beliefs=beliefs, other_secrets=drops, started_at=began)
-        if name in strange:
+        if name in restarted:
             rows[name] = replace(rows[name], epoch=node.epoch + 1, started_at=three.at - 5 * SECOND)
     return replace(three, nodes=rows)
 

@@ -1,4 +1,4 @@
-"""Pins the wording of the verdict, the reasons and the home screen's answers in `wording.txt`.
+"""Compares the health summary, the alarms and the predicted events with the texts in `wording.txt`.
 
 After changing a message, regenerate the file with `python -m tests.tui.status.test_wording`.
 """

@@ -1,6 +1,5 @@
-"""Compares the values that the painters receive with the simulator's own state.
-
-Each check yields a description of everything in one frame that is false.
+"""Compares the values that the dashboard displays with the actual state of the simulated cluster.
+Each check yields a message for every wrong value in one frame.
 """
 
 from __future__ import annotations
@@ -37,9 +36,11 @@ from tui.status.health.verdict import brief_verdict
 from tui.view.format import NAME
 
 DETECTION_US: Final = 5 * SECOND
-"""The time within which the nodes detect a fault, or its end."""
+"""Maximum time in microseconds for the nodes to detect that a fault has started or ended."""
 HINTS_SLACK: Final = 3
-"""Hints that a node can store and deliver between two readings of the simulator."""
+"""Tolerance for hint counts, because a node can store and deliver hints between two samples of the
+simulator's state.
+"""
 KEY_PRESS_CHANCE: Final = 0.04
 PAINT_CHANCE: Final = 0.12
 PAINTED: Final[tuple[ScreenName, ...]] = ("home", "ring", "recovery")
@@ -220,7 +221,9 @@ def headline(run: Run, scene: Scene) -> Faults:
 
 
 def no_write_lost(run: Run, scene: Scene) -> Faults:
-    """Check the claim against the disks, in the frame that follows an audit of all writes."""
+    """If the dashboard reports that no write was lost, verify that every acknowledged write is on a
+    simulated disk. The check runs just after the clients have read back their writes.
+    """
     claim = next((claim for claim in measure_claims(scene) if claim.text == NO_WRITE_LOST), None)
     if claim is None or claim.mark != "yes" or scene.now - scene.view.audited_at > SECOND // 2:
         return
@@ -235,7 +238,9 @@ def no_write_lost(run: Run, scene: Scene) -> Faults:
 
 
 def _last_audited_key(run: Run, scene: Scene) -> int:
-    """Return a key before which all writes preceded the audit. The clients write keys in order."""
+    """Return the number of keys that were certainly written before the last check for lost writes.
+    The clients write keys in ascending order.
+    """
     assert scene.view.load is not None
     return min(scene.view.load.audited, run.simulation.players.acknowledged)
 
@@ -250,7 +255,9 @@ def painted_figures(run: Run, scene: Scene) -> Faults:
 
 
 def footer_keys(run: Run, scene: Scene) -> Faults:
-    """Sometimes press a key of the footer, and compare the effect with the key's label."""
+    """In random frames, press a shortcut that the footer lists, and check that it does what its
+    label says.
+    """
     offers = [
         offer
         for offer in footer_actions(scene, "home")
@@ -299,8 +306,8 @@ CHECKS: Final[tuple[Callable[[Run, Scene], Faults], ...]] = (
 def false_statements(
     run: Run, *, press_keys: bool = True, script: Mapping[float, ManualFault] | None = None
 ) -> list[str]:
-    """Run a simulation, and return the first false statement of each kind. `script` has the user's
-    commands, by the second at which they are given.
+    """Run a simulation, and return the first mismatch of each kind between the dashboard and the
+    simulator. `script` has the user's commands, by the second at which they are entered.
     """
     found: dict[str, str] = {}
     for scene in run.scenes():

@@ -93,7 +93,7 @@ class Run:
             self.world.run(self.world.now + STEP_US)
             self.truths.append(self.truth())
         facts = self.simulation.take_facts()
-        # Traced messages are most of the facts, and no checked value depends on them.
+        # Skip the events about single messages, which are numerous and affect no checked value.
         traced = MessageSent, MessageReceived
         self.view = fold(self.view, [f for f in facts if not isinstance(f.payload, traced)])
 

@@ -1,4 +1,6 @@
-"""The screens say what really happens in a simulation. `python -m tests.tui.truth` runs more seeds."""
+"""Tests that the dashboard's screens match the actual state of a simulated cluster. Run `python -m
+tests.tui.truth` to check more random seeds.
+"""
 
 from __future__ import annotations
 
@@ -147,5 +149,6 @@ def test_killed_master_of_one_side_needs_a_failover() -> None:
 @pytest.mark.wording
 def test_steady_light_load_is_never_called_unusual() -> None:
     for scene in Run(Setup(1, 5, "calm", 25 * SECOND, 0, answers_per_s=5)).scenes():
-        for name in () if scene.view.audited_at else scene.view.nodes:  # An audit adds reads.
+        # Skip the frames after the check for lost writes, because its reads increase the load.
+        for name in () if scene.view.audited_at else scene.view.nodes:
             assert "usual load" not in node_sentence(scene.view, name, scene.now).text

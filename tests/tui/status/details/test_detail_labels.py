@@ -1,4 +1,6 @@
-"""Tests the display text for the labels of an external node's details."""
+"""Tests of the labels that the dashboard shows for the details of a node of an external system,
+such as Redis.
+"""
 
 import pytest
 

@@ -146,10 +146,10 @@ def test_replica_is_behind_or_concurrent_only_if_another_has_newer_writes(
 @pytest.mark.wording
 def test_summary_counts_replicas_siblings_and_silent_nodes() -> None:
     assert replica_summary(whole(), owners()).text == "3 of 3 replicas have the newest version."
-    said = replica_summary(forked(), owners())
-    assert said.tone == "warn"
-    assert "2 siblings" in said.text
-    assert f"{owners()[2]} did not respond" in said.text
+    summary = replica_summary(forked(), owners())
+    assert summary.tone == "warn"
+    assert "2 siblings" in summary.text
+    assert f"{owners()[2]} did not respond" in summary.text
     nobody = Inspection(KEY, copies=(copy(owners()[0], {}),))
     assert "No node stores" in replica_summary(nobody, owners()).text
     unheard = replace(nobody, copies=(*nobody.copies, KeyCopy(owners()[1], 0)))

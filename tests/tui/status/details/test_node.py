@@ -152,9 +152,9 @@ def test_node_partitions_match_the_ring() -> None:
 
 @given(st.sets(st.integers(0, 200)))
 def test_ranges_name_each_number_once(numbers: set[int]) -> None:
-    said = format_ranges(sorted(numbers))
+    formatted = format_ranges(sorted(numbers))
     found: list[int] = []
-    for part in said.split():
+    for part in formatted.split():
         first, _, last = part.partition("–")
         found += range(int(first), int(last or first) + 1)
     assert found == sorted(numbers)

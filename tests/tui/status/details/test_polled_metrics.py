@@ -21,13 +21,13 @@ OPINIONS = dict.fromkeys(NAMES, PolledState(MemberState.ALIVE))
 ENGINE = EngineInfo("Redis", POLL_US, ("operations",))
 
 
-def poll_in_turns(polls: int, troubles: tuple[Finding, ...] = ()) -> ClusterView:
+def poll_in_turns(polls: int, reported: tuple[Finding, ...] = ()) -> ClusterView:
     """Poll one node at a time. Each node serves 20 operations per second."""
     differ, view = PollDiffer(1), ClusterView()
     for number in range(polls):
         name = NAMES[number % len(NAMES)]
         rows = {name: PolledNode(name, OPINIONS, operations_per_s=20.0)}
-        poll = Poll(100_000_000 + number * POLL_US, POLL_US, rows, {}, ENGINE, troubles)
+        poll = Poll(100_000_000 + number * POLL_US, POLL_US, rows, {}, ENGINE, reported)
         view = fold(view, differ.diff(poll))
     return view
 

@@ -1,4 +1,6 @@
-"""A read is called stale only if it provably missed an acknowledged write."""
+"""Tests that the dashboard reports a read as stale only if the read provably missed an acknowledged
+write.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +17,7 @@ N1 = NodeId("n1")
 
 
 def run(*steps):
-    """Annotate operations in order, and return the last one.
+    """Run stale-read detection on a series of reads and writes, and return the last operation.
 
     Each step is (kind, values, outcome, quorum). The quorum lists positions in the key's preference
     list, so 0 to 2 are its owners and 3 and 4 are fallback nodes.

@@ -24,8 +24,8 @@ def test_every_code_has_a_description() -> None:
 
 def test_unknown_code_from_a_later_release_is_sorted_last() -> None:
     later: Any = "too-still"
-    troubles = (Finding(later, "n1 is too still", ""), Finding("no-spare", "n2 is away", ""))
-    found = alarms(replace(view_at(QUIET), troubles=troubles), QUIET)
+    reported = (Finding(later, "n1 is too still", ""), Finding("no-spare", "n2 is away", ""))
+    found = alarms(replace(view_at(QUIET), troubles=reported), QUIET)
     assert [alarm.code for alarm in found] == ["no-spare", "too-still"]
 
 
@@ -37,22 +37,22 @@ def test_reasons_name_all_nodes_and_the_whole_cause() -> None:
     assert alarm.code == "writes-refused"
     assert all(name in describe(alarm) for name in names)
     why = "; ".join(f"start r{number}.example.org with its data" for number in range(100))
-    look = sanitized(
+    poll = sanitized(
         Poll(0, 0, {}, findings=(Finding("queries-refused", "Every query is refused", why),))
     )
-    (alarm, *_) = alarms(replace(view, troubles=look.findings), QUIET)
+    (alarm, *_) = alarms(replace(view, troubles=poll.findings), QUIET)
     assert describe(alarm) == f"Every query is refused: {why}"
 
 
 def test_new_disks_are_an_alarm_only_if_keys_may_be_lost() -> None:
     view = view_at(QUIET)
     new = NodeId("n3"), NodeId("n4")
-    told = {**view.nodes, "n1": replace(view.nodes[NodeId("n1")], new_disks=new)}
-    assert not alarms(replace(view, nodes=told), QUIET), "they are filled again by others"
+    node_views = {**view.nodes, "n1": replace(view.nodes[NodeId("n1")], new_disks=new)}
+    assert not alarms(replace(view, nodes=node_views), QUIET), "they are filled again by others"
     founded = {name: replace(node, unproven=64) for name, node in view.nodes.items()}
     assert not alarms(replace(view, nodes=founded), QUIET), "a new cluster has lost nothing"
-    told["n3"] = replace(view.nodes[NodeId("n3")], unproven=12)
-    lost = replace(view, nodes=told)
+    node_views["n3"] = replace(view.nodes[NodeId("n3")], unproven=12)
+    lost = replace(view, nodes=node_views)
     (alarm,) = alarms(lost, QUIET)
     assert (alarm.code, alarm.nodes) == ("data-lost", new)
     assert verdict(lost, QUIET).spans[0].finding == alarm

@@ -1,4 +1,6 @@
-"""Alarms for clusters whose membership looks fine: blocked paths, room code and voters."""
+"""Tests of the alarms for problems that the member lists don't reveal: blocked network traffic,
+missing or differing application code, and nodes that can't vote in elections.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +62,9 @@ def snapshot_of(cluster: ThreeVoters, name: str) -> Fact:
 
 
 def inspected(cluster: ThreeVoters, *names: str) -> tuple[ClusterView, int]:
-    """Return the view of a one-shot command, which has only the snapshots of the nodes."""
+    """Return the cluster view that a single `status` call would see, and its time. The view is
+    built only from a snapshot of each node.
+    """
     facts = [snapshot_of(cluster, name) for name in names]
     return fold(ClusterView(), facts), max(fact.at for fact in facts)
 

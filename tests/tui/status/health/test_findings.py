@@ -1,4 +1,6 @@
-"""Tests each scenario's findings, and the verdict, exit status and `--json` that derive from them."""
+"""Tests of the health check results for each sample cluster state, and of the summary line, exit
+status and JSON output that `status` derives from those results.
+"""
 
 from __future__ import annotations
 
@@ -284,11 +286,15 @@ EXPECTED: dict[str, tuple[Tone, list[str], list[str]]] = {
          "replicas-reduced/one-missing(2 3 41 64)"],
         ["warning member-away/dead n4"]),
 }  # fmt: skip
-"""For each scenario: the tone, the findings for the status line except the rates, and the alarms."""
+"""The expected result of each scenario: the severity, the messages of the status line (without the
+request rates), and the alarms.
+"""
 
 
 def outline(finding: Finding) -> str:
-    """Format a finding as its diagnosis, followed by the node names and numbers from its message."""
+    """Format a health check result as its code and subcode, followed by the node names and numbers
+    in its message.
+    """
     return f"{diagnosis(finding)}({' '.join(sorted({*figures(long_text(finding))}))})"
 
 
@@ -388,7 +394,9 @@ def test_status_shows_a_nodes_advice_for_its_full_disk() -> None:
 
 
 def forms(finding: Finding) -> list[str]:
-    """Return the distinct descriptions of a finding from wide to narrow."""
+    """Return each distinct text that describes a problem as the available width shrinks from 99
+    columns to 1.
+    """
     return list(
         dict.fromkeys(describe_within_width(finding, width, ())[0] for width in range(99, 0, -1))
     )

@@ -67,18 +67,18 @@ def test_old_worker_failure_does_not_displace_the_death_of_the_master() -> None:
         )
         for name, node in view.nodes.items()
     }
-    said = verdict(replace(view, nodes=nodes), at)
-    assert shown(said)[0] == "master-missing/irreplaceable"
+    result = verdict(replace(view, nodes=nodes), at)
+    assert shown(result)[0] == "master-missing/irreplaceable"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("tell", STORIES)
 def test_verdict_always_fits(tell: Tell) -> None:
     for at in range(KILLED - 500 * MS, tell()[-1].at, 250 * MS):
-        said = verdict(view_at(at, tell), at)
-        assert 0 < len(said.text) <= TEXT_MAX
-        assert 0 < len(said.short) <= SHORT_MAX
-        assert "  " not in said.text
+        result = verdict(view_at(at, tell), at)
+        assert 0 < len(result.text) <= TEXT_MAX
+        assert 0 < len(result.short) <= SHORT_MAX
+        assert "  " not in result.text
 
 
 def test_masterless_cluster_has_no_findings_about_masters() -> None:
@@ -180,13 +180,13 @@ def test_the_architecture_is_named_only_where_it_is_not_masterless() -> None:
 
 
 def test_status_reports_the_master_of_each_node() -> None:
-    said = status(view_at(SPLIT, two_masters), SPLIT)
-    assert said.architecture == "failover"
-    assert not said.fine
-    rules = {n.name: n.rule for n in said.nodes}
+    result = status(view_at(SPLIT, two_masters), SPLIT)
+    assert result.architecture == "failover"
+    assert not result.fine
+    rules = {n.name: n.rule for n in result.nodes}
     assert rules["n3"] is not None
     assert (rules["n3"].master, rules["n3"].term, rules["n3"].leads) == ("n3", 2, True)
-    document = msgspec.json.decode(to_json(said))
+    document = msgspec.json.decode(to_json(result))
     assert document["nodes"][1]["rule"] == {"master": "n1", "term": 1, "leads": False}
 
 

@@ -1,4 +1,6 @@
-"""Compares `status --without` with what clients experience after the same kill in the simulator."""
+"""Tests that `status --without NODE` correctly predicts whether requests still succeed after the
+simulator kills that node.
+"""
 
 from __future__ import annotations
 

@@ -128,9 +128,9 @@ def test_absent_node_is_listed_after_the_cluster_wide_failure() -> None:
         name: replace(node, beliefs={**node.beliefs, N5: lost[N5]}, process=("gone" if name == N5 else "running"))
         for name, node in view.nodes.items()
     }  # fmt: skip
-    said = verdict(replace(view, nodes=rows), END)
-    assert shown(said)[:2] == ["writes-refused/refusing", "still-gone"]
-    assert figures(shown_text(said, "still-gone")) == ["n5"]
+    status_line = verdict(replace(view, nodes=rows), END)
+    assert shown(status_line)[:2] == ["writes-refused/refusing", "still-gone"]
+    assert figures(shown_text(status_line, "still-gone")) == ["n5"]
 
 
 def test_few_failed_operations_are_not_reported() -> None:

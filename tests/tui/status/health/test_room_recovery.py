@@ -1,4 +1,6 @@
-"""Tests that a room recovery finishes even if some rooms never report a restart."""
+"""Tests that the recovery of a failed node's rooms (stateful actors) is shown as finished, even if
+some rooms never report a restart.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Tests of the messages about rooms: single events, bursts and the verdict."""
+"""Tests of the messages about rooms (stateful actors): log lines for single events, log lines that
+summarize many events, and the cluster's health summary.
+"""
 
 from __future__ import annotations
 
@@ -94,26 +96,26 @@ SENTENCES: list[tuple[RoomEvent | RoomCheckpointed, str]] = [
 
 
 @pytest.mark.wording
-@pytest.mark.parametrize(("payload", "said"), SENTENCES, ids=lambda v: type(v).__name__)
+@pytest.mark.parametrize(("payload", "described"), SENTENCES, ids=lambda v: type(v).__name__)
 def test_room_fact_has_the_expected_message(
-    payload: RoomEvent | RoomCheckpointed, said: str
+    payload: RoomEvent | RoomCheckpointed, described: str
 ) -> None:
     phrase = describe_fact(Fact(N1, 7, 1, START, START, payload))
     assert phrase is not None
-    assert phrase.text == said
+    assert phrase.text == described
 
 
 def test_every_kind_of_room_fact_has_a_message() -> None:
-    said = {type(payload) for payload, _ in SENTENCES}
-    assert said == {*get_args(RoomEvent), RoomCheckpointed}
+    described = {type(payload) for payload, _ in SENTENCES}
+    assert described == {*get_args(RoomEvent), RoomCheckpointed}
 
 
 @pytest.mark.parametrize("kind", get_args(BurstKind))
 def test_burst_is_one_line_with_a_count(kind: BurstKind) -> None:
     burst = RoomEventBurst(kind, N1, START, START, 41, ("room-1", "room-2"), (N2,), 12_000)
-    said = describe_room_burst(burst)
-    assert "41" in said.text
-    assert "\n" not in said.text
+    described = describe_room_burst(burst)
+    assert "41" in described.text
+    assert "\n" not in described.text
 
 
 def test_each_room_runs_once_after_a_heal() -> None:
@@ -150,9 +152,9 @@ def test_rooms_of_a_paused_node_wait_from_the_pause() -> None:
         found = check_rooms(view_at(at, stopped), at)
         assert found.waiting
         assert found.waited_us == after * MS
-        said = verdict(view_at(at, stopped), at)
-        assert ("rooms-waiting" in shown(said)) is bool(waits), said.text
-        assert not waits or waits in shown_text(said, "rooms-waiting")
+        described = verdict(view_at(at, stopped), at)
+        assert ("rooms-waiting" in shown(described)) is bool(waits), described.text
+        assert not waits or waits in shown_text(described, "rooms-waiting")
 
 
 def test_room_recovery_time_counts_from_the_pause() -> None:

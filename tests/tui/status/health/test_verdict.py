@@ -1,4 +1,6 @@
-"""The verdict fits its width, names every node that is down, and states only what was reported."""
+"""Tests that the one-line health summary fits the screen, names every node that is down, and
+contains only information that was reported.
+"""
 
 from __future__ import annotations
 
@@ -45,20 +47,20 @@ def test_verdict_always_fits_and_is_never_empty(tell: Tell) -> None:
         while stop < len(facts) and facts[stop].at <= at:
             stop += 1
         view, index = fold(view, facts[index:stop]), stop
-        said = verdict(view, at)
-        assert said.text
-        assert said.short
-        assert len(said.text) <= TEXT_MAX, said.text
-        assert len(said.short) <= SHORT_MAX, said.short
-        assert "\n" not in said.text
-        assert "  " not in said.text
+        status_line = verdict(view, at)
+        assert status_line.text
+        assert status_line.short
+        assert len(status_line.text) <= TEXT_MAX, status_line.text
+        assert len(status_line.short) <= SHORT_MAX, status_line.short
+        assert "\n" not in status_line.text
+        assert "  " not in status_line.text
 
 
 def test_within_returns_the_longest_form_that_fits() -> None:
-    said = StatusLine("a long sentence.", "good", "short")
-    assert said.text_for_width(20) == "a long sentence."
-    assert said.text_for_width(10) == "short"
-    assert said.text_for_width(4) == "sho…"
+    status_line = StatusLine("a long sentence.", "good", "short")
+    assert status_line.text_for_width(20) == "a long sentence."
+    assert status_line.text_for_width(10) == "short"
+    assert status_line.text_for_width(4) == "sho…"
 
 
 def test_recovery_is_unaudited_until_writes_are_read_back() -> None:
@@ -86,10 +88,12 @@ def test_absent_node_is_named_and_the_verdict_is_not_good() -> None:
 
     facts = lively(two)
     for at in range(AT + 2 * SECOND, AT + 40 * SECOND, SECOND):
-        said = verdict(fold(ClusterView(), [f for f in facts if f.at <= at]), min(at, facts[-1].at))
-        assert said.tone != "good", said.text
-        assert "n3" in said.text, said.text
-        assert "n3" in said.short, said.short
+        status_line = verdict(
+            fold(ClusterView(), [f for f in facts if f.at <= at]), min(at, facts[-1].at)
+        )
+        assert status_line.tone != "good", status_line.text
+        assert "n3" in status_line.text, status_line.text
+        assert "n3" in status_line.short, status_line.short
     last = verdict(fold(ClusterView(), facts), facts[-1].at)
     assert {"n3", "n4"} <= {*figures(last.text)}
 

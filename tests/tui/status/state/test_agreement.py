@@ -1,4 +1,6 @@
-"""Tests of agreement between the nodes' views, of which observers count, and of split detection."""
+"""Tests of comparing the nodes' member lists: whether the lists agree, which nodes are included in
+the comparison, and how a network partition is detected.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Full disks and link faults are read from fields, and from text only if an older node reports them."""
+"""Tests that the details of disk errors and network faults are read from structured fields. The
+message text is parsed only for nodes of older releases, which lack those fields.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ ABSENT = {
     "still-gone", "node-gone-again", "several-failed/away", "failure-detection/dead-for-some",
     "replicas-reduced/several-missing", "replicas-reduced/none-left", "member-away/dead", "member-away/gone",
 }  # fmt: skip
-"""Diagnoses that say that a node is not running."""
+"""The codes of the status messages that report a node as not running."""
 CUTS = [("partition", "n1,n2"), ("isolate", "n2")]
 SEEDS = [9, pytest.param(7, marks=pytest.mark.slow)]
 
@@ -44,12 +44,12 @@ def played(verb: str, subject: str, back: str, seed: int) -> Iterator[ClusterVie
     for at in range(CUT, HEALED + 3 * SECOND, STEP):
         behind = True
         while behind:
-            told = session.handle_command(Play(at, 10_000_000, 1))
-            view, behind = fold(view, told.facts), told.behind
+            reply = session.handle_command(Play(at, 10_000_000, 1))
+            view, behind = fold(view, reply.facts), reply.behind
         if at in orders:
-            told = session.handle_command(orders[at])
-            assert not told.refused
-            view = fold(view, told.facts)
+            reply = session.handle_command(orders[at])
+            assert not reply.refused
+            view = fold(view, reply.facts)
         yield view
 
 

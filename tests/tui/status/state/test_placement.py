@@ -1,4 +1,6 @@
-"""Partition health and key locations agree with the code that the nodes and the verdict use."""
+"""Tests that the dashboard locates keys as the nodes do, and that the health of each partition is
+consistent with the cluster's health summary.
+"""
 
 from __future__ import annotations
 

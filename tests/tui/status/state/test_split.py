@@ -1,4 +1,4 @@
-"""Tests that figures during a split account for both sides."""
+"""Tests that the numbers on the dashboard include both sides of a network partition."""
 
 from __future__ import annotations
 

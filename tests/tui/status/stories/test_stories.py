@@ -91,9 +91,9 @@ def test_missed_write_shows_the_lost_message_and_the_hint() -> None:
     assert lost
     kept = payloads(put, HintStored)
     assert [h.target for h in kept if isinstance(h, HintStored)] == [lost[0].to]
-    said = summarize_trace(put)
-    assert figures(said.text).count(lost[0].to) == 2, "as unresponsive and as the hint's target"
-    assert said.tone == "warn"
+    summary = summarize_trace(put)
+    assert figures(summary.text).count(lost[0].to) == 2, "as unresponsive and as the hint's target"
+    assert summary.tone == "warn"
 
 
 def test_accusation_includes_the_probe_suspicions_and_gossip() -> None:
@@ -168,50 +168,50 @@ def test_default_story_prefers_a_death_to_an_operation() -> None:
 
 def test_following_an_effect_and_then_its_cause_returns_to_the_step() -> None:
     seen, now = view()
-    look = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert look.story is not None
-    assert look.step == look.story.steps[0].id
+    selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
+    assert selection.story is not None
+    assert selection.step == selection.story.steps[0].id
     operation = operations(TraceIndex(seen.trace), now)[0]
-    look = type(look)(operation, operation.root)
-    there = select_cause_or_effect(seen, now, look, +1)
+    selection = type(selection)(operation, operation.root)
+    there = select_cause_or_effect(seen, now, selection, +1)
     assert there.step != operation.root
     assert select_cause_or_effect(seen, now, there, -1).step == operation.root
     # The first step has no cause, so the selection doesn't move.
-    assert select_cause_or_effect(seen, now, look, -1).step == operation.root
+    assert select_cause_or_effect(seen, now, selection, -1).step == operation.root
 
 
 def test_stepping_visits_every_step_and_wraps_around() -> None:
     seen, now = view()
-    look = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert look.story is not None
+    selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
+    assert selection.story is not None
     visited: list[FactId | None] = []
-    for _ in look.story.steps:
-        visited.append(look.step)
-        look = select_adjacent_step(seen, now, look, +1)
-    assert visited == [step.id for step in look.story.steps]
-    assert look.step == visited[0]
+    for _ in selection.story.steps:
+        visited.append(selection.step)
+        selection = select_adjacent_step(seen, now, selection, +1)
+    assert visited == [step.id for step in selection.story.steps]
+    assert selection.step == visited[0]
 
 
 def test_browsing_visits_every_story_and_stops_at_the_ends() -> None:
     seen, now = view()
     roots = [fact.id for fact in reversed(story_roots(TraceIndex(seen.trace), now))]
     assert len(roots) >= 4
-    look = EMPTY_SELECTION
+    selection = EMPTY_SELECTION
     for _ in roots:
-        look = select_adjacent_trace(seen, now, look, -1)
+        selection = select_adjacent_trace(seen, now, selection, -1)
     visited: list[FactId | None] = []
     for _ in roots:
-        visited.append(look.story.root if look.story else None)
-        look = select_adjacent_trace(seen, now, look, +1)
+        visited.append(selection.story.root if selection.story else None)
+        selection = select_adjacent_trace(seen, now, selection, +1)
     assert visited == roots
-    assert look.story is not None
-    assert look.story.root == roots[-1]
+    assert selection.story is not None
+    assert selection.story.root == roots[-1]
 
 
 def test_a_held_story_outlives_the_trace() -> None:
     seen, now = view()
-    look = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
-    assert displayed_trace(ClusterView(), now + 60 * SECOND, look) == look.story
+    selection = select_adjacent_step(seen, now, EMPTY_SELECTION, +1)
+    assert displayed_trace(ClusterView(), now + 60 * SECOND, selection) == selection.story
     assert displayed_trace(ClusterView(), now, EMPTY_SELECTION) is None
 
 
@@ -249,9 +249,9 @@ def test_trace_does_not_depend_on_batch_size(batch: int) -> None:
     folded = ClusterView()
     for start in range(0, len(facts), batch):
         folded = fold(folded, facts[start : start + batch])
-    told = list(TraceIndex(folded.trace).facts_between(0, DEAD))
-    assert told == list(TraceIndex(view_at(DEAD).trace).facts_between(0, DEAD))
-    assert len(told) == len(TraceIndex(folded.trace)) > 100
+    traced_facts = list(TraceIndex(folded.trace).facts_between(0, DEAD))
+    assert traced_facts == list(TraceIndex(view_at(DEAD).trace).facts_between(0, DEAD))
+    assert len(traced_facts) == len(TraceIndex(folded.trace)) > 100
 
 
 def test_time_range_query_matches_a_full_scan() -> None:

@@ -41,26 +41,27 @@ from tui.view.model import Simulated
 
 def test_key_filter_skips_stories_of_other_keys() -> None:
     scene = put(0)
-    look = toggle_trace_filter(scene.view, scene.now, scene.story_selection)
-    assert look.only == StoryTopic("operation", "room:7/a1")
+    trace_selection = toggle_trace_filter(scene.view, scene.now, scene.story_selection)
+    assert trace_selection.only == StoryTopic("operation", "room:7/a1")
     keys: set[str] = set()
     for _ in range(12):
-        look = select_adjacent_trace(scene.view, scene.now, look, -1)
-        assert look.story is not None
-        keys.add(look.story.key)
+        trace_selection = select_adjacent_trace(scene.view, scene.now, trace_selection, -1)
+        assert trace_selection.story is not None
+        keys.add(trace_selection.story.key)
     assert keys == {"room:7/a1"}
-    assert toggle_trace_filter(scene.view, scene.now, look).only is None, (
+    assert toggle_trace_filter(scene.view, scene.now, trace_selection).only is None, (
         "the same key shows all again"
     )
 
 
 def test_node_filter_shows_only_its_suspicions() -> None:
     scene = death()
-    look = toggle_trace_filter(scene.view, scene.now, EMPTY_SELECTION)
-    assert look.only == StoryTopic("accusation", NodeId("n5"))
+    trace_selection = toggle_trace_filter(scene.view, scene.now, EMPTY_SELECTION)
+    assert trace_selection.only == StoryTopic("accusation", NodeId("n5"))
     index = TraceIndex(scene.view.trace)
     about = [
-        build_story(index, fact, scene.now) for fact in story_roots(index, scene.now, 40, look.only)
+        build_story(index, fact, scene.now)
+        for fact in story_roots(index, scene.now, 40, trace_selection.only)
     ]
     assert about
     assert {story.about for story in about} == {"n5"}
@@ -71,9 +72,9 @@ def test_node_filter_shows_only_its_suspicions() -> None:
 def test_filter_without_matches_explains_how_to_clear_it() -> None:
     scene = looked(death(), only=StoryTopic("operation", "nobody/wrote/this"))
     assert displayed_trace(scene.view, scene.now, scene.story_selection) is None
-    said = text(paint(scene, 80, 24))
-    assert "no story about nobody/wrote/this" in said
-    assert "Press f to show all stories" in said
+    screen_text = text(paint(scene, 80, 24))
+    assert "no story about nobody/wrote/this" in screen_text
+    assert "Press f to show all stories" in screen_text
 
 
 @pytest.mark.wording
@@ -87,8 +88,8 @@ def test_only_drawn_gossip_is_counted() -> None:
     assert isinstance(picture.axis, CutTimeAxis)
     outside = [w for w in near if not picture.axis.covers(w.sent.hlc)]
     assert outside, "some of it in what the axis leaves out"
-    said = text(paint(scene, 120, 36))
-    counted = int(said.split("dimmed: gossip ")[1].split()[0])
+    screen_text = text(paint(scene, 120, 36))
+    counted = int(screen_text.split("dimmed: gossip ")[1].split()[0])
     assert counted <= len(near) - len(outside)
     assert "gossip 24" in text(paint(looked(scene, gossip=False), 120, 36)), (
         "else it is counted as not drawn"
@@ -119,21 +120,21 @@ def test_short_vertical_layout_includes_the_selected_step() -> None:
 
 def test_zoom_keeps_the_selected_step_and_cycles_back() -> None:
     scene = missed()
-    look, story = scene.story_selection, scene.story_selection.story
+    trace_selection, story = scene.story_selection, scene.story_selection.story
     assert story is not None
     seen: list[int] = []
     for _ in range(ZOOMS):
-        look = zoom_in_on_step(scene.view, scene.now, look)
-        first, after = visible_step_range(story, look)
+        trace_selection = zoom_in_on_step(scene.view, scene.now, trace_selection)
+        first, after = visible_step_range(story, trace_selection)
         assert (
             first
             <= [step.id for step in story.steps].index(scene.story_selection.step or story.root)
             < after
         )
         seen.append(after - first)
-        if not look.zoom:
+        if not trace_selection.zoom:
             break
-    assert look.zoom == 0
+    assert trace_selection.zoom == 0
     assert seen[0] < len(story.steps) == seen[-1]
     assert seen[0] >= ZOOM_LEAST
 
@@ -174,6 +175,8 @@ def test_footer_keeps_help_and_quit_in_a_simulation() -> None:
         for width in (80, 100, 116, 120):
             for frozen in (False, True):
                 scene = replace(death(), simulated=world, frozen=frozen)
-                said = "".join(part for part, _, _ in build_footer_parts(scene, screen, width))
-                assert len(said) <= width
-                assert re.search(r"\? \w+  q \w+$", said), (screen, width, said)
+                screen_text = "".join(
+                    part for part, _, _ in build_footer_parts(scene, screen, width)
+                )
+                assert len(screen_text) <= width
+                assert re.search(r"\? \w+  q \w+$", screen_text), (screen, width, screen_text)

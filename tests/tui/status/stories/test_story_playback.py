@@ -35,12 +35,12 @@ from tui.view.model import ClusterView, TimelineMark
 from tui.view.trace import Trace
 
 
-def press(look: TraceSelection, *actions: Action) -> TraceSelection:
+def press(selection: TraceSelection, *actions: Action) -> TraceSelection:
     for action in actions:
-        after = apply_trace_shortcut(look, action, *view())
+        after = apply_trace_shortcut(selection, action, *view())
         assert after is not None
-        look = after
-    return look
+        selection = after
+    return selection
 
 
 def before_the_failure() -> tuple[ClusterView, int]:
@@ -103,62 +103,65 @@ def test_followed_key_plays_until_a_fault_makes_its_story_outdated() -> None:
 
 
 def test_stories_from_the_future_are_hidden_after_a_rewind() -> None:
-    look = update_saved_traces(EMPTY_SELECTION, *view(), KEY.decode())
+    selection = update_saved_traces(EMPTY_SELECTION, *view(), KEY.decode())
     seen, now = before_the_failure()
-    look = update_saved_traces(look, seen, now, KEY.decode())
-    entries = story_entries(TraceIndex(seen.trace), look.kept, now, None)
+    selection = update_saved_traces(selection, seen, now, KEY.decode())
+    entries = story_entries(TraceIndex(seen.trace), selection.kept, now, None)
     stories = [
-        displayed_trace(seen, now, look),
-        look.kept.playing,
+        displayed_trace(seen, now, selection),
+        selection.kept.playing,
         *(e.story for e in entries if e.story),
     ]
     assert all(story is not None and story.began <= now for story in stories)
 
 
 def test_down_visits_every_row_and_holds_the_story() -> None:
-    look = put(0).story_selection
-    assert look.story is not None
-    diagram = sequence_diagram_of(look.story, view()[0])
-    visited = [selected_row_index(diagram, look := press(look, "next_node")) for _ in diagram.rows]
+    selection = put(0).story_selection
+    assert selection.story is not None
+    diagram = sequence_diagram_of(selection.story, view()[0])
+    visited = [
+        selected_row_index(diagram, selection := press(selection, "next_node"))
+        for _ in diagram.rows
+    ]
     assert visited == list(range(len(diagram.rows)))
     assert (
-        displayed_trace(ClusterView(), view()[1] + 60 * SECOND, look)
+        displayed_trace(ClusterView(), view()[1] + 60 * SECOND, selection)
         == put(0).story_selection.story
     )
 
 
 def test_right_visits_each_group_of_the_list_and_returns() -> None:
-    look = update_saved_traces(EMPTY_SELECTION, *view(), "")
+    selection = update_saved_traces(EMPTY_SELECTION, *view(), "")
     visited: list[str] = []
     while not visited or visited[-1] != "detection":
-        look = press(look, "right")
-        assert look.story is not None
-        visited.append(entry_id(look.story, look.kept))
+        selection = press(selection, "right")
+        assert selection.story is not None
+        visited.append(entry_id(selection.story, selection.kept))
         assert len(visited) == len(set(visited))
     assert {"hint", "write", "read", "ping"} <= set(visited)
 
 
 def test_z_cycles_through_the_true_scale_and_escape_leaves_it() -> None:
-    looks = [death().story_selection]
-    while len(looks) == 1 or looks[-1].true_scale:
-        looks.append(press(looks[-1], "zoom"))
-    assert [look.zoom for look in looks[1:-1]] == list(range(len(looks) - 2))
-    back = press(looks[2], "back")
-    assert (back.true_scale, back.story) == (False, looks[1].story)
+    selections = [death().story_selection]
+    while len(selections) == 1 or selections[-1].true_scale:
+        selections.append(press(selections[-1], "zoom"))
+    assert [selection.zoom for selection in selections[1:-1]] == list(range(len(selections) - 2))
+    back = press(selections[2], "back")
+    assert (back.true_scale, back.story) == (False, selections[1].story)
 
 
 def test_clicks_select_a_story_and_a_step() -> None:
     seen, now = view()
-    look = apply_trace_click(
+    selection = apply_trace_click(
         update_saved_traces(EMPTY_SELECTION, seen, now, ""), f"{STORY_TARGET}read", seen
     )
-    assert look is not None
-    assert look.story is not None
-    assert operation_kind(look.story) == "get"
-    clicked = apply_trace_click(look, f"{ROW_TARGET}2", seen)
+    assert selection is not None
+    assert selection.story is not None
+    assert operation_kind(selection.story) == "get"
+    clicked = apply_trace_click(selection, f"{ROW_TARGET}2", seen)
     assert clicked is not None
-    assert selected_row_index(sequence_diagram_of(look.story, seen), clicked) == 2
-    assert apply_trace_click(look, "n1", seen) is None
+    assert selected_row_index(sequence_diagram_of(selection.story, seen), clicked) == 2
+    assert apply_trace_click(selection, "n1", seen) is None
 
 
 def test_detection_in_a_split_replaces_an_earlier_failure_and_is_listed_as_the_split() -> None:

@@ -1,4 +1,6 @@
-"""Merging the lines of the event log by their structured fields."""
+"""Tests that similar lines of the event log are merged by their structured fields, not by their
+text.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ NODES = [NodeId(f"n{number}") for number in range(1, 6)]
 
 
 def line(at: int, node: str, kind: str, subject: str = "", amount: int = 0) -> EventLine:
-    """Return a line whose text is unique, so that only its fields can merge it."""
+    """Return a log line with a unique text, so that any merging must be based on its other fields."""
     return EventLine(
         at, NodeId(node), f"text {at}", "plain", kind=kind, subject=NodeId(subject), amount=amount
     )

@@ -28,7 +28,7 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
     rng = Random(seed)
     session = WatchSession(Setup(seed, 5 + seed % 3, duration_us=90 * SECOND, answers_per_s=10))
     view, at, then = ClusterView(), START, START + 7 * SECOND
-    hurt: dict[str, tuple[str, int]] = {}
+    active_faults: dict[str, tuple[str, int]] = {}
     delivered: list[tuple[Fact, HintsDelivered]] = []
     checked = 0
     while at < START + 35 * SECOND:
@@ -40,42 +40,41 @@ def test_ages_start_at_the_fault_and_every_hint_is_counted(seed: int) -> None:
             delivered += [
                 (f, f.payload) for f in answer.facts if isinstance(f.payload, HintsDelivered)
             ]
-        if at >= then and len(hurt) < 2 + seed % 2:
+        if at >= then and len(active_faults) < 2 + seed % 2:
             well = sorted(
-                {f"n{i}" for i in range(1, 6 + seed % 3)} - hurt.keys() - _recovering(view)
+                {f"n{i}" for i in range(1, 6 + seed % 3)} - active_faults.keys() - _recovering(view)
             )
             name, kind = rng.choice(well), rng.choice(("kill", "pause", "isolate"))
             answer = session.handle_command(ManualFault(kind, name))
             view, then = fold(view, answer.facts), at + rng.randint(4, 30) * 250 * MS
-            hurt[name] = kind, at
+            active_faults[name] = kind, at
         elif at >= then:
-            for name, (kind, _) in hurt.items():
+            for name, (kind, _) in active_faults.items():
                 ends = {"kill": "start", "pause": "resume", "isolate": "heal"}
                 subject = "" if kind == "isolate" else name
                 view = fold(view, session.handle_command(ManualFault(ends[kind], subject)).facts)
-            hurt, then = {}, at + 12 * SECOND
-        checked += _check_ages(verdict(view, at), hurt, at)
+            active_faults, then = {}, at + 12 * SECOND
+        checked += _check_ages(verdict(view, at), active_faults, at)
         for incident in (i for i in view.incidents if i.fault):
             _check_counts(incident, delivered, at)
     assert checked > 10
 
 
-def _check_ages(line: StatusLine, hurt: dict[str, tuple[str, int]], now: int) -> int:
+def _check_ages(line: StatusLine, active_faults: dict[str, tuple[str, int]], now: int) -> int:
     """Check that each duration in the status line is measured from the start of its fault, and
     return the number of durations checked.
     """
     ages: list[tuple[str, int]] = []
-    cuts = [since for kind, since in hurt.values() if kind == "isolate"]
+    cuts = [since for kind, since in active_faults.values() if kind == "isolate"]
     for start, end, finding in line.spans:
-        text = line.whole[start:end].partition(";")[
-            0
-        ]  # The text after the semicolon lists rejoined nodes.
+        # The text after the semicolon lists rejoined nodes.
+        text = line.whole[start:end].partition(";")[0]
         if (
             finding.code in ("node-failed", "node-dead")
             or diagnosis(finding) == "several-failed/away"
         ):
             named = re.findall(r"(n\d)[^\d,]+(\d[\d.]* \w+)", text)
-            ages += [(age, hurt[name][1]) for name, age in named if name in hurt]
+            ages += [(age, active_faults[name][1]) for name, age in named if name in active_faults]
         elif finding.code == "split-sides" and cuts:
             ages += [(age, min(cuts)) for age in re.findall(r" (\d[\d.]* \w+):", text)]
     assert [age for age, _ in ages] == [duration(now - since) for _, since in ages], line.text
@@ -97,21 +96,21 @@ def _check_counts(
         assert merge.count == sum(count for at, count in crossed if 0 < merge.began <= at <= until)
         return
     until = incident.ended or now
-    told = sum(
+    reported = sum(
         payload.delivered
         for fact, payload in delivered
         if payload.target == incident.subject and incident.began < fact.at <= until
     )
     kept, given = incident.stage("hints").count, incident.stage("returned").count
-    said = summary(incident, now)
-    assert given == told, said
+    summary_text = summary(incident, now)
+    assert given == reported, summary_text
     if not incident.ended or not incident.returned or incident.interrupted or incident.false_alarm:
         return
-    assert incident.removed or given == kept, said
-    counts = [figure for figure in figures(said) if "." not in figure]
+    assert incident.removed or given == kept, summary_text
+    counts = [figure for figure in figures(summary_text) if "." not in figure]
     assert counts == [
         f"{count:,}" for count in (kept if incident.removed else 0, given) if count
-    ], said
+    ], summary_text
 
 
 def _recovering(view: ClusterView) -> set[str]:

@@ -13,7 +13,7 @@ from tui.view.model import OBSERVER, ClusterView
 START = 1_000_000_000
 
 
-class Told:
+class FactBuilder:
     """Builds facts with consecutive sequence numbers."""
 
     def __init__(self) -> None:
@@ -30,13 +30,13 @@ def equal(peer: str, trees: int) -> TreeCompared:
     return TreeCompared(NodeId(peer), trees, 0, 0, 1_000, 0)
 
 
-def after_a_kill() -> Told:
-    told = Told()
+def after_a_kill() -> FactBuilder:
+    builder = FactBuilder()
     for place in range(10):
         node = ("n1", "n2", "n4")[place % 3]
-        told.say(node, place * 50, CopiesDropped(place, 7))
-        told.say(node, place * 50 + 1, equal("n5", 20))
-    return told
+        builder.say(node, place * 50, CopiesDropped(place, 7))
+        builder.say(node, place * 50 + 1, equal("n5", 20))
+    return builder
 
 
 def lines(view: ClusterView) -> list[tuple[str, list[str]]]:
@@ -57,20 +57,20 @@ def test_maintenance_is_merged_into_one_line_per_kind(batch: int) -> None:
 
 
 def test_maintenance_on_one_node_is_attributed_to_that_node() -> None:
-    told = Told()
-    told.say("n4", 0, CopiesDropped(33, 9))
-    assert lines(fold(ClusterView(), told.facts)) == [("n4", ["9", "33"])]
-    told.say("n4", 40, CopiesDropped(34, 1))
-    assert lines(fold(ClusterView(), told.facts)) == [("n4", ["10"])]
+    builder = FactBuilder()
+    builder.say("n4", 0, CopiesDropped(33, 9))
+    assert lines(fold(ClusterView(), builder.facts)) == [("n4", ["9", "33"])]
+    builder.say("n4", 40, CopiesDropped(34, 1))
+    assert lines(fold(ClusterView(), builder.facts)) == [("n4", ["10"])]
 
 
 @pytest.mark.parametrize("batch", [1, 100])
 def test_maintenance_after_a_gap_starts_a_new_line(batch: int) -> None:
-    told = after_a_kill()
-    told.say("n1", 20_000, CopiesDropped(60, 3))
+    builder = after_a_kill()
+    builder.say("n1", 20_000, CopiesDropped(60, 3))
     view = ClusterView()
-    for start in range(0, len(told.facts), batch):
-        view = fold(view, told.facts[start : start + batch])
+    for start in range(0, len(builder.facts), batch):
+        view = fold(view, builder.facts[start : start + batch])
     assert len(view.events) == 3
     assert lines(view)[-1] == (
         "n1",
@@ -79,20 +79,20 @@ def test_maintenance_after_a_gap_starts_a_new_line(batch: int) -> None:
 
 
 def test_repair_has_its_own_line() -> None:
-    told = after_a_kill()
-    told.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))
-    assert ("n2", ["4", "n5"]) in lines(fold(ClusterView(), told.facts))
-    assert len(fold(ClusterView(), told.facts).events) == 3
+    builder = after_a_kill()
+    builder.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))
+    assert ("n2", ["4", "n5"]) in lines(fold(ClusterView(), builder.facts))
+    assert len(fold(ClusterView(), builder.facts).events) == 3
 
 
 @pytest.mark.wording
 def test_wording_of_upkeep() -> None:
-    told = after_a_kill()
-    told.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))
-    told.say("n4", 20_000, CopiesDropped(33, 9))
-    told.say("n4", 40_000, CopiesDropped(34, 9))
-    told.say("n4", 40_040, CopiesDropped(35, 1))
-    assert [line.text for line in fold(ClusterView(), told.facts).events] == [
+    builder = after_a_kill()
+    builder.say("n2", 900, TreeCompared(NodeId("n5"), 20, 2, 4, 1_000, 0))
+    builder.say("n4", 20_000, CopiesDropped(33, 9))
+    builder.say("n4", 40_000, CopiesDropped(34, 9))
+    builder.say("n4", 40_040, CopiesDropped(35, 1))
+    assert [line.text for line in fold(ClusterView(), builder.facts).events] == [
         "n1, n2 and n4 deleted 70 keys of partitions that moved",
         "n1, n2 and n4 ran anti-entropy 10 times: 200 comparisons found no difference",
         "repaired 4 keys by anti-entropy with n5",

@@ -9,7 +9,7 @@ from tui.view.format import abbreviate_names, age, duration, elapsed, latency, s
 
 @pytest.mark.wording
 def test_duration_is_short_and_never_rounds_to_zero() -> None:
-    said = {
+    texts = {
         0: "0 ms",
         200: "<1 ms",
         3_000: "3 ms",
@@ -20,7 +20,7 @@ def test_duration_is_short_and_never_rounds_to_zero() -> None:
         5 * 3_600_000_000: "5 h",
         30 * 86_400_000_000: "30 days",
     }
-    assert {us: duration(us) for us in said} == said
+    assert {us: duration(us) for us in texts} == texts
     assert duration(200_000_000, minutes=False) == "200 s"
 
 
