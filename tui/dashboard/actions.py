@@ -17,8 +17,9 @@ from cluster.lab.lab_facts import LabError
 from cluster.values.faults import BY_ORDER, ONE_WAY, Fault, FaultOrder, describe_link
 from cluster.values.members import NodeId
 from tui.dashboard.feed import FactFeed
-from tui.dashboard.state import DashboardState, UserMessage
+from tui.dashboard.state import DashboardState
 from tui.keys import is_isolated
+from tui.recording.playback import Notice
 from tui.view.format import capitalized
 from tui.view.model import ClusterView
 
@@ -41,7 +42,7 @@ _IN_PROGRESS: Final = {
     "slow": "delaying the packets of {}",
 }
 """The notices of faults that are being injected, where they differ from `Fault.progress_text`."""
-InjectionCall = Callable[[], Awaitable[UserMessage]]
+InjectionCall = Callable[[], Awaitable[Notice]]
 
 
 class FaultInjector(Protocol):

@@ -16,8 +16,6 @@ from tui.names import ScreenName
 NOTICE_US: Final = 5_000_000
 ANNOUNCEMENTS_MAX: Final = 4
 """Number of notices that may wait for their turn."""
-UserMessage = str
-"""One line that reports the result of an action to the user."""
 
 
 @dataclass
