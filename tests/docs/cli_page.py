@@ -135,7 +135,7 @@ def _metavar(action: argparse.Action) -> str:
 
 
 def _values(action: argparse.Action) -> str:
-    """Return the placeholders for the values of an argument."""
+    """Return the usage placeholders, such as FILE, for the values of a command-line argument."""
     name = _metavar(action)
     if isinstance(action.metavar, tuple):
         return f"{name} ..." if action.nargs in ("+", "*") else name
@@ -155,7 +155,9 @@ def _help(parser: argparse.ArgumentParser, action: argparse.Action) -> str:
 
 
 def _paragraphs(parser: argparse.ArgumentParser, text: str | None) -> str:
-    """Convert a description or an epilog. A paragraph with indented or aligned lines becomes a code block."""
+    """Convert a command's help description or epilog to Markdown. A paragraph with indented or
+    aligned lines becomes a code block.
+    """
     text = text or ""
     if "%(prog)" in text:
         text %= {"prog": parser.prog}

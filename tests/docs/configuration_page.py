@@ -154,7 +154,7 @@ def _parameters() -> Iterator[tuple[str, ...]]:
 
 
 def format_value(name: str, value: object) -> str:
-    """Format a parameter in the largest unit that represents it exactly."""
+    """Format a configuration value in the largest unit that represents it exactly."""
     if not isinstance(value, int) or isinstance(value, bool):
         return f"`{value!r}`"
     units: dict[str, int] = {}

@@ -68,7 +68,9 @@ MAIN_OBJECTS = (
     "Error", "WriteResult", "Siblings", "Sibling", "RoomResult", "FencingToken", "TopicMessage",
     "Command", "Fault",
 )  # fmt: skip
-"""The objects that the page describes. The others are only in the OpenAPI file."""
+"""The JSON object types that the HTTP API page documents. The remaining types appear only in the
+OpenAPI file.
+"""
 
 
 def render() -> str:

@@ -32,7 +32,7 @@ def fenced(text: str, language: str = "text") -> str:
 
 
 def anchor(heading: str) -> str:
-    """Return the fragment that GitHub generates for a heading."""
+    """Return the URL fragment (anchor) that GitHub generates for a heading."""
     return re.sub(r"[^\w -]", "", heading.lower()).strip().replace(" ", "-")
 
 

@@ -125,7 +125,7 @@ def _parameter(key: str) -> Json:
 
 
 def _payload(payload: Json) -> Json:
-    """Convert the description of a request body or a response."""
+    """Convert a request body or a response from http_routes.yaml to its OpenAPI form."""
     result: Json = {"description": payload["text"]}
     if "headers" in payload:
         result["headers"] = {h: {"$ref": f"#/components/headers/{h}"} for h in payload["headers"]}

@@ -34,7 +34,9 @@ MAIN_ATTRIBUTES = {
     "Milestone": (),
     "Config": (),
 }  # fmt: skip
-"""The only attributes that the page describes for these classes. It lists the names of the others."""
+"""For each of these classes, the attributes that the API reference documents in full. The remaining
+attributes are listed by name only.
+"""
 DESCRIBED_IN = {
     "Incident": "[The incident object](status.md#incident-object) describes the stored fields.",
     "IncidentStage": "[The stage object](status.md#stage-object) describes the stored fields.",
@@ -44,7 +46,9 @@ DESCRIBED_IN = {
 SAME_AS_LOCAL_CLUSTER = (
     "wait_until_ready", "kill", "wipe", "start", "pause", "resume", "split", "heal", "add",
 )  # fmt: skip
-"""The methods of `Simulation` that the page describes only for `LocalCluster`."""
+"""Methods that `Simulation` shares with `LocalCluster`. The API reference documents them once,
+under `LocalCluster`.
+"""
 
 
 def render() -> str:
@@ -54,7 +58,7 @@ def render() -> str:
 
 
 def _doc(node: Any) -> str:
-    """Convert a docstring. An indented paragraph becomes a code block."""
+    """Convert a docstring to Markdown. An indented paragraph becomes a code block."""
     blocks = (ast.get_docstring(node) or "").split("\n\n")
     return "\n\n".join(fenced(textwrap.dedent(b)) if b.startswith("    ") else b for b in blocks)
 

@@ -78,7 +78,9 @@ class Tutorial:
         self._send(ManualFault(fault, node))
 
     def put(self, key: str, value: str) -> str:
-        """Write a key as the `w` shortcut does, and return the dashboard's notice."""
+        """Store a key-value pair as the dashboard's `w` shortcut does, and return the message that
+        the dashboard displays.
+        """
         node = choose_node(self.view, self.now, key, None)
         assert node is not None
         self._operation = KeyOperation("put", key, value, node, self.now)
@@ -109,7 +111,9 @@ class Tutorial:
 
 
 def comparison() -> CompareState:
-    """Return the Compare tab's state after one run of its default schedule."""
+    """Return the state of the dashboard's Compare tab after it has run its default sequence of
+    faults once.
+    """
     schedule = CompareState().chosen
     orders = (compare.ComparisonJob(schedule, SEED, kind, 0) for kind in ARCHITECTURES)
     rows = [compare.simulate_and_evaluate(order) for order in orders]
@@ -117,7 +121,9 @@ def comparison() -> CompareState:
 
 
 def elixir_scene() -> Scene:
-    """Return the recorded Elixir application after one node was killed and restarted."""
+    """Return the dashboard state for a recorded Elixir cluster in which one node was killed and
+    restarted.
+    """
     with Recording(ELIXIR_RECORDING) as recording:
         begin, end, marks = recording.begin_us, recording.end_us, tuple(recording.marks)
         line = TimelineStatus(begin, end, live=True, following=True, marks=marks)
@@ -125,7 +131,7 @@ def elixir_scene() -> Scene:
 
 
 def scenes() -> Iterator[tuple[str, ScreenName, Scene]]:
-    """Yield the file name, the screen and the scene of each screenshot."""
+    """Yield the file name, the screen name and the dashboard state of each screenshot."""
     cluster = Tutorial()
     cluster.run(16 * SECOND)
     yield "start", "home", cluster.scene()

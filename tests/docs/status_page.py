@@ -33,13 +33,17 @@ OBJECT_NAMES = {
     "recoveries": "recovery", "measured_stages": "measured stage", "restarts": "restart",
     "unverified": "skipped check", "without": "prediction", "failures": "failure", "addresses": "address",
 }  # fmt: skip
-"""The name of the object type in each field that contains objects."""
+"""Maps each JSON field that contains nested objects to the name that the reference page uses for
+their type.
+"""
 
 SCHEMA_ONLY = (
     "process", "application", "supervised process", "group", "named ring", "link", "named process",
     "recovery", "measured stage", "restart",
 )  # fmt: skip
-"""The objects with details of external systems, which only the JSON Schema describes."""
+"""JSON object types with details of external systems. They are documented in the JSON Schema, but
+not on the reference page.
+"""
 
 MAIN_NOTICES = (
     "began-empty", "check-skipped", "clock-skew", "disk-refuses-writes", "hints-waiting",
@@ -47,7 +51,9 @@ MAIN_NOTICES = (
     "out-of-reach", "owns-nothing", "replicas-reduced", "route-needed", "route-uncertain",
     "setup-incomplete", "uneven-ownership", "versions-differ", "was-connected", "writes-discarded",
 )  # fmt: skip
-"""The notices that an operator might act on. The page gives only the names of the others."""
+"""Informational `status` codes that an operator might act on. The reference page explains these
+codes, and lists the remaining ones by name only.
+"""
 
 INTRODUCTION = """
 This page lists the values that scripts can rely on: exit statuses, reason codes and the fields of

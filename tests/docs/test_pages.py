@@ -1,4 +1,4 @@
-"""The structure of the manual. tests/policy/test_tidy.py checks links, anchors and images."""
+"""Tests of the manual's structure. tests/policy/test_tidy.py checks links, anchors and images."""
 
 from __future__ import annotations
 

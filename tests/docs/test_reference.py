@@ -38,7 +38,7 @@ def sources(*packages: str) -> list[str]:
 @pytest.mark.wording
 @pytest.mark.parametrize("name", GENERATORS)
 def test_generated_file_is_current(name: str) -> None:
-    # Compared outside the assertion, because pytest is slow to diff long texts.
+    # Compare the texts outside the assertion, because pytest is slow to diff long texts.
     is_current = GENERATORS[name]() == (REFERENCE / name).read_text("utf-8")
     assert is_current, f"docs/reference/{name} is stale; run python -m tests.docs.generate"
 

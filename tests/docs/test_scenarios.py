@@ -24,8 +24,9 @@ CONCEPTS = Path(__file__).parents[2] / "docs" / "concepts"
 
 
 def run(page: str, kind: type, *, until_s: int = 0) -> list[tuple[str, Any]]:
-    """Play a page's scenario for five more seconds after its last action, or up to `until_s` after its
-    first action. Return the node and the payload of each fact of this kind since the first action.
+    """Run the simulation that a manual page embeds, and return the node and the payload of each
+    event of type `kind` since the first action. The run ends five seconds after the last action or,
+    if `until_s` is given, that many seconds after the first action.
     """
     (text,) = SCENARIO.findall((CONCEPTS / f"{page}.md").read_text("utf-8"))
     link, session = parse_link(text, TABS_BY_NAME), WatchSession()

@@ -1,4 +1,4 @@
-"""The manual as web pages: its links, its navigation, its search index and its live scenarios."""
+"""Tests of the manual's web version: links, navigation, search index and embedded simulations."""
 
 from __future__ import annotations
 

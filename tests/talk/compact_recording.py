@@ -31,11 +31,13 @@ from tui.view.model import ClusterView
 
 BUNDLED_RECORDING = Path(BUNDLED_DECK).with_suffix(".rec")
 FOLD_FACTS_MAX = 2 * VIEW_FACTS
-"""Maximum number of facts between a snapshot and the start of a slide."""
+"""Maximum number of recorded events to replay from a snapshot to reach the start of a slide."""
 
 
 def compact(path: Path) -> None:
-    """Rewrite a rehearsal with only the snapshots that its slides need, at the best compression."""
+    """Rewrite a talk's recording at the highest compression level, and keep only the snapshots that
+    are needed to seek to its slides.
+    """
     header, *records = _read_records(path)
     assert isinstance(header, RecordingHeader)
     needed = _needed_snapshots(records)

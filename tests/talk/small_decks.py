@@ -113,11 +113,11 @@ async def checked(
 
 
 async def looked_at(deck: Deck) -> list[tuple[int, int]]:
-    """Return the (slide, step) of each call to the step callback."""
+    """Run a deck without a display, and return the (slide, step) of each `on_step` callback."""
     seen: list[tuple[int, int]] = []
 
-    def look(performance: Performance) -> None:
+    def record_step(performance: Performance) -> None:
         seen.append((performance.director.slide.number, performance.director.step))
 
-    await check(deck, SimulatedBackend(1), lambda _slide: None, on_step=look)
+    await check(deck, SimulatedBackend(1), lambda _slide: None, on_step=record_step)
     return seen

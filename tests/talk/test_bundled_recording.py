@@ -1,4 +1,4 @@
-"""Tests that the bundled rehearsal can replay the whole talk without a cluster."""
+"""Tests that the whole talk can be replayed from its bundled recording, without a cluster."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def test_every_claim_holds_in_the_bundled_recording() -> None:
     recorded = open_recording(SLIDES / deck.fallback, deck, real_time=False)
     assert len(recorded.missing) <= ADDED_MAX, "rerecord: talk --check --real --rehearse FILE"
     report = await check(deck, recorded, lambda _slide: None)
-    broken = [judgement.text for judgement in report.claims if judgement.state != "held"]
+    broken = [result.text for result in report.claims if result.state != "held"]
     assert not broken, "rerecord: talk --check --real --rehearse FILE.rec"
     assert len(report.claims) > 140
     assert not [slide.slide.number for slide in report.slides if slide.blocked_on]

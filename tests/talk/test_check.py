@@ -1,4 +1,4 @@
-"""Tests of checking a deck without a display, and of the resulting reports."""
+"""Tests of `talk --check`, which verifies a slide deck without a display, and of its reports."""
 
 from __future__ import annotations
 
@@ -24,16 +24,16 @@ from tests.talk.small_decks import BAD, GOOD, checked, looked_at, read
 
 @pytest.fixture(name="good", scope="module")
 def _good() -> DeckReport:
-    return told(GOOD)
+    return reported(GOOD)
 
 
 @pytest.fixture(name="bad", scope="module")
 def _bad() -> DeckReport:
-    return told(BAD)
+    return reported(BAD)
 
 
 @cache
-def told(text: str) -> DeckReport:
+def reported(text: str) -> DeckReport:
     return asyncio.run(checked(read(text)))
 
 
@@ -47,7 +47,7 @@ def test_deck_with_true_claims_passes_the_check(good: DeckReport) -> None:
     assert [len(each.results) for each in good.slides] == [0, 3, 1, 0]
     assert all(run.state == "done" for each in good.slides for run in each.runs)
     assert failure_lines(good, "again") == []
-    assert [judgement.state for judgement in good.claims] == ["held"] * 4
+    assert [result.state for result in good.claims] == ["held"] * 4
     assert slide(good, 2).took_us < 60 * SECOND
 
 
@@ -66,7 +66,7 @@ def test_equal_seeds_give_equal_reports(good: DeckReport) -> None:
 def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
     bad: DeckReport,
 ) -> None:
-    said = "\n".join(failure_lines(bad, "masterless talk deck.md --check --seed 1"))
+    output = "\n".join(failure_lines(bad, "masterless talk deck.md --check --seed 1"))
     for part in (
         "slide 1, Nothing of this is so",
         "✕ they differ  1 view at 2 nodes",
@@ -78,16 +78,16 @@ def test_failure_report_has_the_line_the_fact_and_a_reproduction_command(
         "slide 2, Too many",
         "cue on line 29: failed, ",
     ):
-        assert part in said, said
+        assert part in output, output
     assert "0 of 3 claims held" in summary_line(bad)
 
 
 def test_the_fact_that_broke_a_claim_is_named() -> None:
     text = GOOD.replace("n1 is believed in: believing-dead n1 = 0", "nobody dies: deaths = 0")
-    report = told(text)
-    said = "\n".join(failure_lines(report, "again"))
-    assert "✕ nobody dies  " in said
-    assert "MemberChanged" in said
+    report = reported(text)
+    output = "\n".join(failure_lines(report, "again"))
+    assert "✕ nobody dies  " in output
+    assert "MemberChanged" in output
 
 
 @pytest.mark.slow
@@ -96,7 +96,9 @@ def test_junit_report_counts_tests_failures_and_errors(good: DeckReport, bad: De
     assert (root.get("tests"), root.get("failures"), root.get("errors")) == ("6", "0", "0")
     root = Xml.fromstring(as_junit(bad))
     assert [suite.get("name") for suite in root] == ["1. Nothing of this is so", "2. Too many"]
-    cases = {case.get("name"): [part.tag for part in case] for case in root.iter("testcase")}
+    cases = {
+        testcase.get("name"): [part.tag for part in testcase] for testcase in root.iter("testcase")
+    }
     assert cases["they differ"] == ["system-out", "failure"]
     assert cases["nobody moves"] == ["system-out", "error"]
     assert [tags for name, tags in cases.items() if str(name).endswith(" 7")] == [["failure"]]

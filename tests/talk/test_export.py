@@ -61,8 +61,8 @@ def test_export_has_every_slide_and_every_measured_claim(html: str) -> None:
         "only slides with a diagram have a figure"
     )
     assert html.count("<figure") == len(shots)
-    for judgement in report.claims:
-        assert judgement.text in html
+    for result in report.claims:
+        assert result.text in html
     assert html.count('<tr class="held">') == 4
     assert summary_line(report) in html
     assert "Say nothing." in html

@@ -27,7 +27,7 @@ ENDS_WITHIN_S = 10
 
 @cache
 def road() -> str:
-    """Return the notebook of the bundled talk, without measurements."""
+    """Export the bundled talk as a Livebook notebook, without running its live demos."""
     path = ROOT / "talk" / "slides" / "road.md"
     deck = open_deck(str(path), measures=MEASURES, experiment_names=frozenset(PAIRS))
     slides = tuple(SlideReport(slide, (), (), 0) for slide in deck.slides)
@@ -97,9 +97,9 @@ def has_ended(pid: str) -> bool:
     """Return whether a process soon exits or becomes a zombie."""
     until = monotonic() + ENDS_WITHIN_S
     while monotonic() < until:
-        told = subprocess.run(
+        process = subprocess.run(
             ["ps", "-o", "stat=", "-p", pid], capture_output=True, text=True, check=False
         )
-        if told.stdout.strip()[:1] in ("", "Z"):
+        if process.stdout.strip()[:1] in ("", "Z"):
             return True
     return False

@@ -79,33 +79,33 @@ def _made(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, DeckReport]:
 async def test_replay_holds_the_same_claims(
     made: tuple[Path, DeckReport],
 ) -> None:
-    path, told = made
-    assert told.exit_status == 0, failure_lines(told, "again")
+    path, talk_run = made
+    assert talk_run.exit_status == 0, failure_lines(talk_run, "again")
     deck = read(TWO)
     replayed = await checked(deck, open_recording(path, deck, real_time=False))
     assert replayed.exit_status == 0, failure_lines(replayed, "again")
-    assert replayed.backend != told.backend
-    assert [s.slide.number for s in replayed.slides] == [s.slide.number for s in told.slides]
-    for before, after in zip(told.slides, replayed.slides, strict=True):
+    assert replayed.backend != talk_run.backend
+    assert [s.slide.number for s in replayed.slides] == [s.slide.number for s in talk_run.slides]
+    for before, after in zip(talk_run.slides, replayed.slides, strict=True):
         assert [(j.text, j.state) for j in after.results] == [
             (j.text, j.state) for j in before.results
         ]
         assert [run.state for run in after.runs] == [run.state for run in before.runs]
-    measured = {j.text: j.measured for j in told.claims}
-    for judgement in replayed.claims:
-        first = measured[judgement.text]
+    measured = {j.text: j.measured for j in talk_run.claims}
+    for result in replayed.claims:
+        first = measured[result.text]
         assert first is not None
-        assert judgement.measured is not None
-        assert judgement.measured.total_unit == first.total_unit
-        if judgement.claim.pair or judgement.claim.when == "at":
-            assert judgement.measured.value == first.value, judgement.text
+        assert result.measured is not None
+        assert result.measured.total_unit == first.total_unit
+        if result.claim.pair or result.claim.when == "at":
+            assert result.measured.value == first.value, result.text
 
 
 @pytest.mark.slow
 def test_rehearsal_records_the_time_and_actions_of_each_slide(
     made: tuple[Path, DeckReport],
 ) -> None:
-    path, told = made
+    path, talk_run = made
     with Recording(path) as recording:
         assert recording.header.source == "talk"
         found = parse_slide_visits(recording.marks)
@@ -117,7 +117,7 @@ def test_rehearsal_records_the_time_and_actions_of_each_slide(
     ends = [(visit.t, visit.end_t) for visit in found]
     assert all(a <= b for a, b in ends)
     assert all(before[1] <= after[0] for before, after in itertools.pairwise(ends))
-    took = {slide.slide.title: slide.took_us for slide in told.slides}
+    took = {slide.slide.title: slide.took_us for slide in talk_run.slides}
     for visit in found[1:]:
         assert abs(visit.end_t - visit.t - took[visit.name]) <= SECOND // 10
     assert sorted(views[1].nodes) == ["n1", "n2", "n3"]
@@ -158,16 +158,16 @@ async def test_replay_advances_with_the_wall_clock(made: tuple[Path, DeckReport]
     backend = RecordedBackend(whole, deck, {}, clock_ns=lambda: next(clock))
     backend.seek(3)
     began = backend.now
-    for look in range(1, 4):
+    for poll in range(1, 4):
         backend.take()
-        assert backend.now <= began + look * SECOND // 10
+        assert backend.now <= began + poll * SECOND // 10
     assert (backend.makes, backend.simulated) == (False, True)
     await backend.stop()
 
 
 async def test_action_replays_exactly_to_its_end(made: tuple[Path, DeckReport]) -> None:
-    """Replaying an action stops the clock at the action's recorded end. Its effects occur later,
-    and are counted from the end of its action sequence (cue).
+    """After an action such as `kill n3` is replayed, the clock must be exactly at the action's
+    recorded end time, because the slide's deadlines are measured from that time.
     """
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     whole = Recording(made[0])
@@ -202,30 +202,30 @@ async def test_sleep_that_starts_later_than_rehearsed_still_reaches_the_next_act
     assert (await rehearse(deck, path)).exit_status == 0
     clock = iter(range(0, 10**15, 2 * 10**8))  # Each clock read advances by 0.2 s.
     backend = RecordedBackend(Recording(path), deck, {}, clock_ns=lambda: next(clock))
-    told = Performance(deck, backend)
-    told.go_to_slide(0)
-    await told.wait_until_idle()
-    told.step_forward()
+    talk_run = Performance(deck, backend)
+    talk_run.go_to_slide(0)
+    await talk_run.wait_until_idle()
+    talk_run.step_forward()
     for _ in range(100):
-        await told.wait_until_idle()
-        told.tick()
-    (run,) = told.director.runs
+        await talk_run.wait_until_idle()
+        talk_run.tick()
+    (run,) = talk_run.director.runs
     assert run.state == "done", run.step
     assert backend.stands == ""
-    await told.stop()
+    await talk_run.stop()
 
 
 async def test_edited_deck_matches_slides_by_title(
     made: tuple[Path, DeckReport],
 ) -> None:
     swapped = read(TWO.replace("Words alone\n===", "Other words\n===", 1))
-    said: dict[str, str] = {}
+    output: dict[str, str] = {}
     backend = open_recording(made[0], swapped, real_time=False)
-    report = await check(swapped, backend, lambda s: said.update({s.slide.title: s.blocked_on}))
-    assert "Other words" not in said, "the renamed slide was not rehearsed"
+    report = await check(swapped, backend, lambda s: output.update({s.slide.title: s.blocked_on}))
+    assert "Other words" not in output, "the renamed slide was not rehearsed"
     assert len(backend.missing) == 1
     assert backend.warning
-    assert said["It comes back"] == ""
+    assert output["It comes back"] == ""
     assert report.exit_status == 0
     assert all(j.state == "held" for j in report.claims)
 
@@ -279,8 +279,8 @@ async def test_truncated_rehearsal_is_replayed_up_to_its_end(
     report = await checked(deck, backend)
     assert report.slides[1].results, "its beginning is there"
     assert report.exit_status > 0
-    said = "\n".join(failure_lines(report, "again"))
-    assert "“A pair”" in said
+    output = "\n".join(failure_lines(report, "again"))
+    assert "“A pair”" in output
 
 
 @pytest.mark.parametrize(
@@ -333,9 +333,9 @@ def test_cluster_recording_is_rejected_as_a_rehearsal(
 async def test_a_full_disk_ends_the_recording_and_not_the_talk(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    deck, backend, said = read(GOOD), SimulatedBackend(1), list[str]()
+    deck, backend, output = read(GOOD), SimulatedBackend(1), list[str]()
     with Rehearsal(tmp_path / "a.rec", deck, backend.now) as rehearsal:
-        rehearsal.complain = said.append
+        rehearsal.complain = output.append
 
         def refuse(*_: object) -> None:
             raise OSError(28, "No space left on device")
@@ -343,7 +343,7 @@ async def test_a_full_disk_ends_the_recording_and_not_the_talk(
         monkeypatch.setattr(Writer, "_write", refuse)
         report = await checked(deck, backend, rehearsal)
     assert report.exit_status == 0, "every claim was still checked"
-    assert [notice.endswith(": No space left on device") for notice in said] == [True]
+    assert [notice.endswith(": No space left on device") for notice in output] == [True]
     assert not experiment_results_path(rehearsal.path).exists()
 
 

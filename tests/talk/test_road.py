@@ -122,7 +122,7 @@ def test_every_claim_of_the_talk_holds_on_simulated_nodes() -> None:
         f"{slide.slide.number} {slide.slide.title}: {text}"
         for slide in report.slides
         for text in (
-            *(format_claim(judgement) for judgement in slide.failed_claims),
+            *(format_claim(result) for result in slide.failed_claims),
             *(f"{run.state} {run.warnings} (line {run.cue.line})" for run in slide.late_cues),
             *filter(None, [slide.blocked_on]),
         )

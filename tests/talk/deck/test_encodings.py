@@ -69,6 +69,8 @@ def test_nbsp_entity_is_preserved(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("encoding", ["cp1251", "shift-jis", "gb18030"])
 def test_ambiguous_encoding_is_rejected(tmp_path: Path, encoding: str) -> None:
-    said = {"cp1251": "Узел умер", "shift-jis": "ノードが死ぬ", "gb18030": "节点已死亡"}[encoding]
+    sentence = {"cp1251": "Узел умер", "shift-jis": "ノードが死ぬ", "gb18030": "节点已死亡"}[
+        encoding
+    ]
     with pytest.raises(DeckError, match="UTF-8"):
-        opened(tmp_path, f"{said}\n".encode(encoding))
+        opened(tmp_path, f"{sentence}\n".encode(encoding))

@@ -159,31 +159,31 @@ CLAIMS = [
 ]
 
 
-@pytest.mark.parametrize(("text", "line", "said"), COMMENTS + MARKDOWN)
+@pytest.mark.parametrize(("text", "line", "expected"), COMMENTS + MARKDOWN)
 @pytest.mark.wording
-def test_markdown_error_is_reported_with_its_line(text: str, line: int, said: str) -> None:
-    found(mistake(text), line, said)
+def test_markdown_error_is_reported_with_its_line(text: str, line: int, expected: str) -> None:
+    found(mistake(text), line, expected)
 
 
-@pytest.mark.parametrize(("body", "line", "said"), CUES)
+@pytest.mark.parametrize(("body", "line", "expected"), CUES)
 @pytest.mark.wording
-def test_cue_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
+def test_cue_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
     need = fenced("cue", "start nodes=5 rooms=12") + "\n---\n\n"
     before = need.count("\n")
-    found(mistake(need + fenced("cue", body)), before + line, said)
+    found(mistake(need + fenced("cue", body)), before + line, expected)
 
 
-@pytest.mark.parametrize(("body", "line", "said"), LIVE)
+@pytest.mark.parametrize(("body", "line", "expected"), LIVE)
 @pytest.mark.wording
-def test_picture_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
-    found(mistake(fenced("live", body)), line, said)
+def test_picture_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
+    found(mistake(fenced("live", body)), line, expected)
 
 
-@pytest.mark.parametrize(("body", "line", "said"), CLAIMS)
+@pytest.mark.parametrize(("body", "line", "expected"), CLAIMS)
 @pytest.mark.wording
-def test_claim_error_is_reported_with_its_line(body: str, line: int, said: str) -> None:
+def test_claim_error_is_reported_with_its_line(body: str, line: int, expected: str) -> None:
     cue = fenced("cue", CUE)
-    found(mistake(cue + fenced("claim", body)), cue.count("\n") + line, said)
+    found(mistake(cue + fenced("claim", body)), cue.count("\n") + line, expected)
 
 
 @pytest.mark.wording
@@ -213,8 +213,8 @@ def test_error_is_formatted_as_path_line_and_message() -> None:
     assert str(mistake("x\n<!-- include -->")).startswith("deck.md:2: ")
 
 
-def found(error: DeckError, line: int, said: str) -> None:
-    assert (error.line, said in error.sentence) == (line, True), str(error)
+def found(error: DeckError, line: int, expected: str) -> None:
+    assert (error.line, expected in error.sentence) == (line, True), str(error)
 
 
 # --- Arbitrary input -------------------------------------------------------------------------------
@@ -330,8 +330,8 @@ def test_all_errors_are_reported_without_follow_on_errors(tmp_path: Path) -> Non
     found = find_deck_errors(
         str(tmp_path / "many.md"), measures=MEASURES, experiment_names=frozenset()
     )
-    said = [(Path(error.path).name, error.line) for error in found]
-    assert said == [(name, line) for name, line, _ in EVERY]
+    locations = [(Path(error.path).name, error.line) for error in found]
+    assert locations == [(name, line) for name, line, _ in EVERY]
 
 
 @pytest.mark.wording

@@ -1,4 +1,4 @@
-"""Tests of extracting source excerpts by their first line."""
+"""Tests of extracting a block of source code that is identified by the start of its first line."""
 
 from __future__ import annotations
 

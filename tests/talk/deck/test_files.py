@@ -48,7 +48,7 @@ def test_presenterm_line_range_syntax_is_accepted() -> None:
 
 
 @pytest.mark.parametrize(
-    ("said", "line", "why"),
+    ("settings", "line", "why"),
     [
         ("cut: def anser(", 3, "has no line that begins with “def anser(”; did you mean"),
         ("cut: def answer", 3, "has 2 lines that begin with"),
@@ -57,8 +57,8 @@ def test_presenterm_line_range_syntax_is_accepted() -> None:
     ],
 )
 @pytest.mark.wording
-def test_missing_excerpt_is_an_error(said: str, line: int, why: str) -> None:
-    found = mistake(fenced("file", f"path: lib/room.ex\n{said}"), **{"lib/room.ex": ROOM})
+def test_missing_excerpt_is_an_error(settings: str, line: int, why: str) -> None:
+    found = mistake(fenced("file", f"path: lib/room.ex\n{settings}"), **{"lib/room.ex": ROOM})
     assert found.line == line
     assert why in found.sentence
 

@@ -1,4 +1,4 @@
-"""A deck can't take unbounded time to read, and can't carry control characters."""
+"""Tests that the slide deck parser finishes in bounded time and lets no control characters through."""
 
 from __future__ import annotations
 

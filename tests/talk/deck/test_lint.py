@@ -44,9 +44,9 @@ def complaints(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> list[Li
 
 
 def kinds(body: str, head: str = HEAD, of_slide: str = OF_SLIDE) -> set[str]:
-    """Return the kinds of the warnings for a slide with a title."""
+    """Lint a slide that has a title and the given body, and return the kinds of its warnings."""
     titled = body if "===" in body else f"T\n===\n\n{body}"
-    return {complaint.kind for complaint in complaints(titled, head, of_slide)}
+    return {warning.kind for warning in complaints(titled, head, of_slide)}
 
 
 def test_good_slide_has_no_warnings() -> None:
@@ -71,9 +71,9 @@ def test_wait_without_a_fallback_recording_gets_a_warning() -> None:
     assert kinds(GOOD) == set()
     assert kinds(GOOD, bare) == {"fallback"}
     wait = "hold\nwait views = 1 within 3s else fallback"
-    (complaint,) = complaints("T\n===\n" + fenced("cue", wait), bare)
-    assert complaint.kind == "fallback"
-    assert " 2; " in complaint.message
+    (warning,) = complaints("T\n===\n" + fenced("cue", wait), bare)
+    assert warning.kind == "fallback"
+    assert " 2; " in warning.message
 
 
 def test_second_cue_that_starts_on_enter_is_unreachable() -> None:
@@ -110,14 +110,14 @@ def test_question_slides_need_a_cluster_but_no_plan() -> None:
 
 @pytest.mark.wording
 def test_notes_longer_than_their_plan_are_reported() -> None:
-    def said(count: int) -> str:
+    def warning(count: int) -> str:
         note = f"<!-- speaker_note: {'word ' * count}(Space. Wait.) More words. -->\n"
         return speaking_time_summary(
             read(HEAD + OF_SLIDE.replace("<!-- speaker_note: say so -->\n", note) + GOOD)
         )
 
-    assert said(138) == "reading the notes aloud takes 1 of 1 planned minutes"
-    assert said(173).endswith("longer than planned: slide 2 (75 s of 60)")
+    assert warning(138) == "reading the notes aloud takes 1 of 1 planned minutes"
+    assert warning(173).endswith("longer than planned: slide 2 (75 s of 60)")
 
 
 def test_stage_directions_are_stripped_from_notes() -> None:
@@ -142,7 +142,7 @@ def test_claim_that_no_cue_decides_gets_a_warning() -> None:
 
 def test_missing_note_and_empty_slide_get_warnings() -> None:
     assert kinds("x", of_slide="<!--\ntalk:\n  plan: 60s\n-->\n") == {"note"}
-    assert {complaint.kind for complaint in complaints("")} == {"empty"}
+    assert {warning.kind for warning in complaints("")} == {"empty"}
     assert kinds("x\n\n<!-- pause -->\n") == {"empty"}
 
 
@@ -159,7 +159,7 @@ def test_misspelled_block_language_gets_a_suggestion(written: str, meant: str) -
 def test_warnings_name_their_source_file() -> None:
     text = HEAD + "a\n<!-- end_slide -->\n<!-- include: more.md -->\n<!-- end_slide -->\nb\n"
     found = lint(read(text, more="\nc\n"))
-    notes = [(said.path, said.line) for said in found if said.kind == "note"]
+    notes = [(warning.path, warning.line) for warning in found if warning.kind == "note"]
     assert notes == [("deck.md", 10), ("more.md", 2), ("deck.md", 14)]
     assert str(found[0]).startswith("deck.md:10: ")
 
@@ -177,7 +177,7 @@ def test_warnings_name_their_source_file() -> None:
 )
 def test_syntax_that_presenterm_rejects_gets_a_warning(text: str, lines: list[int]) -> None:
     read(text)
-    assert [complaint.line for complaint in presenterm_warnings(text, "deck.md")] == lines
+    assert [warning.line for warning in presenterm_warnings(text, "deck.md")] == lines
 
 
 @pytest.mark.wording

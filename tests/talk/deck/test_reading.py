@@ -286,8 +286,8 @@ def test_predicted_claims_and_hide_are_parsed() -> None:
 
 def test_included_file_is_inserted_in_place() -> None:
     deck = read("a\n<!-- include: more.md -->\nb\n", more="c\n<!-- end_slide -->\nd\n")
-    said = [[block.lines[0][0][0] for block in slide.blocks] for slide in deck.slides]
-    assert said == [["a", "c"], ["d", "b"]]
+    texts = [[block.lines[0][0][0] for block in slide.blocks] for slide in deck.slides]
+    assert texts == [["a", "c"], ["d", "b"]]
 
 
 def test_error_in_an_included_file_names_that_file() -> None:

@@ -40,7 +40,9 @@ wait suspecting n4 >= 1 within 3s
 
 
 def read(text: str, **files: str) -> Deck:
-    """Parse a deck. `files` has the includable files, for example `more` for `more.md`."""
+    """Parse a slide deck. Each keyword argument supplies the text of a file that the deck can
+    include: `more="..."` provides `more.md`.
+    """
 
     def load(path: str) -> str:
         name = path.removesuffix(".md")
@@ -59,5 +61,5 @@ def mistake(text: str, **files: str) -> DeckError:
 
 
 def fenced(language: str, body: str) -> str:
-    """Return a fenced block, whose body starts on line 2."""
+    """Return a fenced Markdown code block. `body` starts on its second line."""
     return f"```{language}\n{body.rstrip()}\n```\n"

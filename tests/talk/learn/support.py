@@ -1,4 +1,4 @@
-"""A short test lesson, and helpers that press a student's keys in a tutorial on simulated nodes."""
+"""A short test lesson, and helpers that send key presses to a tutorial on simulated nodes."""
 
 from __future__ import annotations
 
@@ -123,9 +123,8 @@ class Reader:
         for key in keys:
             handled = asyncio.Event()
             app.post_message(Key(key, key if len(key) == 1 else None))
-            for _ in range(
-                3
-            ):  # Textual routes the key event through the screen before the app handles it.
+            # Textual routes the key event through the screen before the app handles it.
+            for _ in range(3):
                 handled.clear()
                 app.screen.call_later(app.call_later, handled.set)
                 await handled.wait()

@@ -60,7 +60,7 @@ async def test_a_click_chooses_an_answer(tmp_path: Path) -> None:
 async def test_lesson_recovers_after_the_wrong_node_is_killed(tmp_path: Path) -> None:
     async with tutorial(tmp_path / "progress") as reader:
         await reader.press("enter")
-        await reader.press("enter")  # Enter types the step's command for the reader.
+        await reader.press("enter")  # Pressing Enter fills in the command that the step asks for.
         assert "enter  Run the command :put cat meow" in reader.screen
         await reader.press("enter")
         await reader.press("enter")

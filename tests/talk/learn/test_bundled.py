@@ -120,9 +120,9 @@ async def test_failed_claim_is_reported_with_its_measured_value() -> None:
     state = await run_lesson(short_lesson("acks >= 2", "acks >= 5"), SimulatedLessonBackend(1))
     assert state.is_complete
     assert not has_passed(state)
-    (judgement,) = state.outcomes[0].results
-    assert judgement.measured is not None
-    assert (judgement.state, judgement.measured.value) == ("broken", 2)
+    (result,) = state.outcomes[0].results
+    assert result.measured is not None
+    assert (result.state, result.measured.value) == ("broken", 2)
 
 
 async def test_step_after_an_unexpected_result_gets_a_new_cluster() -> None:

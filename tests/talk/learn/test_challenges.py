@@ -1,4 +1,6 @@
-"""Runs the tutorial's challenges and its message-stepping lessons with a student's input."""
+"""Tests that simulate user input in the tutorial's challenges, and in the lessons where the user
+delivers messages one at a time.
+"""
 
 from __future__ import annotations
 

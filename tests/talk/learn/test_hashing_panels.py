@@ -1,4 +1,4 @@
-"""The picture of a join accounts for every partition that moves."""
+"""Tests that the diagram of a joining node shows or counts every partition that moves."""
 
 from __future__ import annotations
 

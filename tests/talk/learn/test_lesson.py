@@ -1,4 +1,4 @@
-"""Tests of the lesson format, the reader's position and the saved progress."""
+"""Tests of the lesson file format, navigation within a lesson, and saved progress."""
 
 from __future__ import annotations
 

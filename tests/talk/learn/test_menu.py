@@ -1,4 +1,4 @@
-"""The demo keeps its cluster and its history while the list of lessons is open."""
+"""Tests that opening the lesson menu doesn't stop the demo's cluster or clear its history."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Tests of a lesson whose node processes exit without an action of the reader."""
+"""Tests of how a lesson reacts when a node's process exits unexpectedly."""
 
 from __future__ import annotations
 

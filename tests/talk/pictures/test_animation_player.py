@@ -19,7 +19,7 @@ CALM, ROUND, RING = Diagram(KIND, "calm"), Diagram(KIND), Diagram("ring")
 SCENE = Scene(view=ClusterView(), now=0)
 
 
-def said(live: Diagram, playing: DiagramData) -> str:
+def screen_text(live: Diagram, playing: DiagramData) -> str:
     return "\n".join(render_diagram(live, SCENE, playing, 100, 30).lines())
 
 
@@ -46,7 +46,7 @@ def test_full_mesh_is_drawn_completely_without_a_simulation() -> None:
     screening = AnimationPlayer(1)
     assert screening.playback_us(mesh, 1.0, frozen=False) == 0
     assert screening.playback_us(mesh, 4.0, frozen=False) == 3_000_000
-    assert "499 links per peer" in said(mesh, DiagramData(playback_us=3_000_000))
+    assert "499 links per peer" in screen_text(mesh, DiagramData(playback_us=3_000_000))
     full = render_diagram(mesh, SCENE, DiagramData(playback_us=DRAWN_US), 100, 30)
     text = "\n".join(full.lines())
     assert "999 links per peer" in text
@@ -69,7 +69,7 @@ def test_wave_does_not_start_before_its_animation_is_ready() -> None:
     screening = AnimationPlayer(1)
     assert screening.playback_us(CALM, 1.0, frozen=False) == 0
     assert screening.playback_us(CALM, 2.0, frozen=False) == 0
-    assert "simulating" in said(CALM, DiagramData())
+    assert "simulating" in screen_text(CALM, DiagramData())
     screening.film = record_broadcast_traces(1, 30)
     assert screening.playback_us(CALM, 9.0, frozen=False) == 0
 
@@ -78,7 +78,7 @@ def test_wave_does_not_start_before_its_animation_is_ready() -> None:
 def test_named_wave_stops_at_its_end_and_the_default_loops() -> None:
     timeline = record_broadcast_traces(1, 30)
     late = 10_000_000
-    assert "Broadcast tree" in said(CALM, DiagramData(traces=timeline, playback_us=late))
-    assert "30 of 30 reached" in said(CALM, DiagramData(traces=timeline, playback_us=late))
-    assert "Flooding" in said(ROUND, DiagramData(traces=timeline, playback_us=0))
-    assert "Broadcast tree" in said(ROUND, DiagramData(traces=timeline, playback_us=late))
+    assert "Broadcast tree" in screen_text(CALM, DiagramData(traces=timeline, playback_us=late))
+    assert "30 of 30 reached" in screen_text(CALM, DiagramData(traces=timeline, playback_us=late))
+    assert "Flooding" in screen_text(ROUND, DiagramData(traces=timeline, playback_us=0))
+    assert "Broadcast tree" in screen_text(ROUND, DiagramData(traces=timeline, playback_us=late))

@@ -1,4 +1,6 @@
-"""Tests of the diagrams of a live cluster: nodes, rooms, answers and the dashboard's panels."""
+"""Tests of the slide diagrams that show a live cluster: its nodes, its quiz rooms, its request
+totals and the dashboard's panels.
+"""
 
 from __future__ import annotations
 
@@ -33,10 +35,10 @@ from tui.scene import Scene
 from tui.view.model import LAB, ClusterSample, ClusterView
 
 
-def on(frame: Frame, ground: str) -> str:
+def on(frame: Frame, background: str) -> str:
     """Return the text of the cells that have the given background colour, row by row."""
     rows = (
-        "".join(c if ink_at(i).bg == ground else " " for c, i in zip(chars, inks, strict=True))
+        "".join(c if ink_at(i).bg == background else " " for c, i in zip(chars, inks, strict=True))
         for chars, inks in zip(frame.chars, frame.inks, strict=True)
     )
     return " ".join(" ".join(rows).split())

@@ -1,4 +1,4 @@
-"""Tests of large letters and of the fallback to ordinary text."""
+"""Tests of the large block-letter font, and of the fallback to ordinary text."""
 
 from __future__ import annotations
 

@@ -21,14 +21,16 @@ from tui.scene import Scene
 from tui.view.model import ClusterView
 
 SHOWN = ("two-masters", "one-token", "per-subscriber")
-"""A sample of design comparisons that run quickly and have different kinds of results."""
+"""Names of a few experiments that run quickly and have different kinds of results. Each compares a
+flawed design with a correct one.
+"""
 SIZES = [(116, 26), (56, 14)]
 
 
 @cache
 def played(name: str) -> tuple[PairRecord, tuple[str, ...]]:
-    said: list[str] = []
-    return run_experiment(name, 7, said.append), tuple(said)
+    progress: list[str] = []
+    return run_experiment(name, 7, progress.append), tuple(progress)
 
 
 def painted(name: str, width: int, height: int, *, claimed: bool = False) -> str:
@@ -49,15 +51,15 @@ def test_result_matches_the_golden_frame(name: str, width: int, height: int) -> 
 @pytest.mark.slow
 @pytest.mark.wording
 def test_running_pair_shows_each_step_as_it_is_reported() -> None:
-    said = played("two-masters")[1]
-    frame = paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=said[:5])
+    progress = played("two-masters")[1]
+    frame = paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=progress[:5])
     assert_golden("pair-playing-74x14", frame)
     text = "\n".join(frame.lines())
     assert "wrong way  all nodes follow master n1" in text
     assert "right way" not in text
     assert "✕" not in text.split("\n", 2)[2], "the outcome is not known yet"
-    late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=said).lines())
-    assert said[-1].removeprefix("right way: ") in late, "the newest step is always shown"
+    late = "\n".join(paint_pair(PAIRS["two-masters"], 74, 14, progress_lines=progress).lines())
+    assert progress[-1].removeprefix("right way: ") in late, "the newest step is always shown"
 
 
 @pytest.mark.slow
@@ -124,11 +126,11 @@ def test_key_figures_are_large_if_the_slide_shows_the_claims(
 
 @pytest.mark.parametrize("name", SHOWN)
 def test_picture_renders_in_ascii_at_any_size(name: str) -> None:
-    record, said = played(name)
+    record, progress = played(name)
     for width, height in ((1, 1), (9, 30), (20, 3), (56, 6), (91, 9), (92, 9), (200, 60)):
         for known in (None, record):
             frame = paint_pair(
-                PAIRS[name], width, height, record=known, progress_lines=said, glyphs="ascii"
+                PAIRS[name], width, height, record=known, progress_lines=progress, glyphs="ascii"
             )
             assert (len(frame.chars), len(frame.chars[0])) == (height, width)
             assert all(line.isascii() for line in frame.lines())

@@ -1,4 +1,6 @@
-"""Tests of the picture that compares three implementations of one room."""
+"""Tests of the diagram that compares three concurrency models for a quiz game: actors, channels and
+transactions.
+"""
 
 from __future__ import annotations
 

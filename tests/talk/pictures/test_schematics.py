@@ -1,4 +1,6 @@
-"""Tests of the diagrams that need no cluster: the agenda, the architectures and the bars."""
+"""Tests of the slide diagrams that need no cluster: the agenda, architecture drawings and bar
+charts.
+"""
 
 from __future__ import annotations
 

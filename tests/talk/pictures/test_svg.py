@@ -1,4 +1,4 @@
-"""Tests of incremental row updates for the audience page."""
+"""Tests that the web page that mirrors the slides receives only the screen rows that changed."""
 
 from __future__ import annotations
 
@@ -22,8 +22,8 @@ THEME = Theme("truecolor")
 
 def drawn(frame: Frame, *rows: int) -> SvgUpdate:
     """Return an update with the given rows of a frame, or with all rows by default."""
-    told = {y: list(text_runs(frame, y, THEME)) for y in rows or range(frame.height)}
-    return SvgUpdate(frame.width, frame.height, background("dark"), "a slide", told)
+    changes = {y: list(text_runs(frame, y, THEME)) for y in rows or range(frame.height)}
+    return SvgUpdate(frame.width, frame.height, background("dark"), "a slide", changes)
 
 
 def test_update_is_length_prefixed() -> None:
@@ -31,10 +31,10 @@ def test_update_is_length_prefixed() -> None:
     frame.text(1, 1, "a <b>", "suspect", bold=True)
     bytes_ = encode_update(drawn(frame))
     assert int.from_bytes(bytes_[:4], "big") == len(bytes_) - 4
-    told = update_decoder.decode(bytes_[4:])
-    assert told.rows[0] == []
-    assert told.rows[1][0].text == "a <b>"
-    assert (told.rows[1][0].x, told.rows[1][0].cells, told.rows[1][0].bold) == (1, 5, True)
+    changes = update_decoder.decode(bytes_[4:])
+    assert changes.rows[0] == []
+    assert changes.rows[1][0].text == "a <b>"
+    assert (changes.rows[1][0].x, changes.rows[1][0].cells, changes.rows[1][0].bold) == (1, 5, True)
 
 
 def test_viewer_gets_all_rows_changed_since_its_version() -> None:
@@ -53,9 +53,9 @@ def test_resize_sends_every_row() -> None:
     canvas = SvgCanvas()
     canvas.apply(drawn(Frame(10, 3)))
     canvas.apply(drawn(Frame(12, 5)))
-    told = update_decoder.decode(canvas.since(1))
-    assert (told.width, told.height) == (12, 5)
-    assert set(told.rows) == set(range(5))
+    changes = update_decoder.decode(canvas.since(1))
+    assert (changes.width, changes.height) == (12, 5)
+    assert set(changes.rows) == set(range(5))
 
 
 def test_viewers_converge_after_missed_updates() -> None:

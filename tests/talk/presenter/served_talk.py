@@ -132,7 +132,7 @@ class PresentedTalk:
         self.now_s = 1_000.0
 
     async def pass_time(self, us: int = TICK_US) -> None:
-        """Advance both clocks, tick by tick."""
+        """Advance the simulated cluster's clock and the fake wall clock together, in small steps."""
         for _ in range(max(1, us // TICK_US)):
             await self.performance.wait_until_idle()
             await self.backend.pass_time(TICK_US)
@@ -146,12 +146,12 @@ class PresentedTalk:
         self.follower.observe(self.performance.director, self.backend.now, self.now_s)
 
     async def press(self, do: PresenterCommand, slide: int = 0) -> None:
-        """Press a key, and run one tick."""
+        """Send a presenter's key press, and advance the talk by one clock tick."""
         self.hand.press(do, slide)
         await self.pass_time()
 
     def moment(self) -> PresenterMoment:
-        """Return the presenter's state."""
+        """Return the data that the presenter view currently displays."""
         return presenter_moment(
             self.performance,
             self.follower,

@@ -1,4 +1,4 @@
-"""Tests of the key presses in speaker notes."""
+"""Tests of parsing and wrapping key press reminders, such as `[Space]`, in speaker notes."""
 
 from __future__ import annotations
 

@@ -37,7 +37,7 @@ async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
             "Nobody is in charge. That is the whole point, and it is the problem.",
             "Let it run. Do not talk over the matrix <b>turning</b>.",
         )
-        assert [(said.text, said.shown) for said in moment.words] == [
+        assert [(line.text, line.shown) for line in moment.words] == [
             ("Nobody is in charge.", True),
             ("So nobody can announce it.", False),
         ]
@@ -45,7 +45,7 @@ async def test_state_has_the_notes_the_content_and_the_next_slide() -> None:
         assert moment.next_slide is not None
         assert (moment.next_slide.number, moment.next_slide.title) == (3, RUMOUR)
         await talk.press("next")
-        assert all(said.shown for said in talk.moment().words)
+        assert all(line.shown for line in talk.moment().words)
 
 
 def test_next_slide_preview_has_only_the_first_line_of_code() -> None:

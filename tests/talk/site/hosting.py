@@ -1,4 +1,4 @@
-"""Serves a built site as a plain static host does, and operates its page in Chromium."""
+"""Helpers that serve the built web site from a static file server, and control it in Chromium."""
 
 from __future__ import annotations
 
@@ -15,7 +15,9 @@ PREFIX: Final = "/courses/cs-101/"
 LIVE: Final = "document.body?.dataset.state === 'live'"
 SCREEN: Final = "document.querySelector('.xterm-rows').textContent.replaceAll('\\u00a0', ' ')"
 PATIENCE_S: Final = 240.0
-"""Limit for each wait. Pyodide starts in seconds, but many times slower on a loaded machine."""
+"""Timeout for each wait, in seconds. Pyodide normally starts in seconds, but takes much longer on a
+busy machine.
+"""
 
 
 @asynccontextmanager

@@ -216,7 +216,9 @@ async def test_the_page_behaves_and_a_lesson_is_remembered(host: Host) -> None:
 
 
 async def test_links_give_the_same_facts_in_the_browser_and_in_cpython(host: Host) -> None:
-    """Drives the simulator in the kind of web worker that the Compare tab uses."""
+    """In the browser, this test runs the simulator in a background web worker, as the dashboard's
+    Compare tab does.
+    """
     page = await host.browser.open(host.url, first="delete window.WebAssembly")
     await page.until("document.body?.dataset.state === 'failed'", PATIENCE_S)
     await page.evaluate(f"""

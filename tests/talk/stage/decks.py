@@ -41,8 +41,8 @@ class Board:
     true, and a log of the commands that the director returned.
     """
 
-    def __init__(self, told: Deck, *, unattended: bool = False) -> None:
-        self.director = Director(told, unattended=unattended)
+    def __init__(self, slide_deck: Deck, *, unattended: bool = False) -> None:
+        self.director = Director(slide_deck, unattended=unattended)
         self.now = 1_000 * SECOND
         self.true: set[str] = set()
         self.orders: list[Order] = []
@@ -84,18 +84,20 @@ class Board:
         self.now += us
         self.take(self.director.tick(self.moment))
 
-    def prepared(self, trouble: str = "") -> None:
-        """Report that the cluster is ready."""
-        self.take(self.director.on_cluster_prepared(self.moment, trouble))
+    def prepared(self, error: str = "") -> None:
+        """Notify `Director` that the cluster has started or, if `error` is given, that it failed to
+        start.
+        """
+        self.take(self.director.on_cluster_prepared(self.moment, error))
 
-    def did(self, *, done: bool = True, said: str = "did it") -> None:
+    def did(self, *, done: bool = True, message: str = "did it") -> None:
         """Complete the oldest pending action."""
         run = next(
             number
             for number, run in enumerate(self.director.runs)
             if run.state == "running" and isinstance(run.step, Act)
         )
-        self.take(self.director.on_action_result(run, self.moment, said, succeeded=done))
+        self.take(self.director.on_action_result(run, self.moment, message, succeeded=done))
 
     def obey(self) -> None:
         """Complete all pending cluster preparations and actions."""
@@ -110,7 +112,7 @@ class Board:
 
     @property
     def acts(self) -> list[str]:
-        """The actions on the cluster, in order."""
+        """The cluster actions, such as `kill n4`, that `Director` has requested so far, in order."""
         return [" ".join((o.act.verb, *o.act.args)) for o in self.orders if isinstance(o, Perform)]
 
     @property

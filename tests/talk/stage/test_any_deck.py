@@ -135,12 +135,12 @@ def test_no_input_sequence_raises_or_hangs(deck: Deck, inputs: list[str]) -> Non
 
 @given(DECKS, st.integers(0, 5), st.integers(1, 20))
 def test_returning_to_a_slide_runs_no_action_before_a_key(
-    deck: Deck, place: int, looks: int
+    deck: Deck, place: int, ticks: int
 ) -> None:
     board = Board(deck)
     board.true = set(NAMES)
     board.take(board.director.go_to_slide(place, board.moment, returning=True))
-    for _ in range(looks):
+    for _ in range(ticks):
         if board.director.preparing:
             board.prepared()
         board.passes(2 * SECOND)

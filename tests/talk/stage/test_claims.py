@@ -32,7 +32,7 @@ VIEW = ClusterView()
 
 
 def fact(seq: int, at: int, payload: Payload | None = None) -> Fact:
-    """Return a fact with this payload, which is a room crash by default."""
+    """Return a cluster event with this payload. By default, it reports a crashed quiz room process."""
     return Fact(N1, 1, seq, at, at, payload or RoomExited("room-1", Token(1, N1, 1), "crashed"))
 
 
@@ -94,7 +94,7 @@ def test_always_needs_every_moment_and_within_needs_any(
     for _, crashes, _ in ticks:
         total += crashes
         counts.append(total)
-    known = [count for count in counts if count]  # The count is unknown before the first fact.
+    known = [count for count in counts if count]  # The metric has no value until a crash.
     always = results_per_tick(slide_claims(claim("<=", bound, "always")), ticks)
     if known:
         assert always[-1].state == ("held" if all(c <= bound for c in known) else "broken")
@@ -115,10 +115,10 @@ def test_slow_machine_only_extends_a_deadline(
     deadlines = [j.deadline for j in judged if j.deadline]
     assert deadlines == sorted(deadlines)
     assert all(deadline >= BEGAN + 5 * SECOND for deadline in deadlines)
-    for judgement in judged:
-        if judgement.state == "broken":
-            assert judgement.at > judgement.deadline
-            assert ("on this machine" in format_measurement(judgement)) == (judgement.slowdown > 1)
+    for result in judged:
+        if result.state == "broken":
+            assert result.at > result.deadline
+            assert ("on this machine" in format_measurement(result)) == (result.slowdown > 1)
 
 
 @given(st.permutations(range(6)), st.integers(0, 6))
@@ -289,7 +289,7 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
 
 
 @pytest.mark.parametrize(
-    ("measure", "args", "relation", "bound", "said"),
+    ("measure", "args", "relation", "bound", "expected"),
     [
         ("believing-dead", ("n2",), "=", ALL, "nodes that consider n2 dead: all"),
         ("terms-refused", (), ">=", 1, "writes rejected because of an old term: at least 1"),
@@ -298,9 +298,9 @@ def test_pair_adds_its_claims_once_and_empty_ones_are_unknown() -> None:
 )
 @pytest.mark.wording
 def test_predicate_has_a_readable_description(
-    measure: str, args: tuple[str, ...], relation: Relation, bound: float, said: str
+    measure: str, args: tuple[str, ...], relation: Relation, bound: float, expected: str
 ) -> None:
-    assert describe_predicate(Predicate(measure, args, relation, bound)) == said
+    assert describe_predicate(Predicate(measure, args, relation, bound)) == expected
 
 
 @pytest.mark.wording

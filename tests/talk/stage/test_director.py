@@ -309,7 +309,7 @@ def test_failed_cluster_is_reported_and_the_text_is_still_shown() -> None:
 
 def test_failed_action_ends_its_cue_and_is_reported() -> None:
     board = on(slide(1, cue(KILL, Say("never said")), need=FIVE), slide(2))
-    board.did(done=False, said="n4 is not running")
+    board.did(done=False, message="n4 is not running")
     assert board.states == ["failed"]
     assert board.director.notice == "n4 is not running"
     board.space()

@@ -18,7 +18,7 @@ from tests.talk.stage import stories
 from tui.view.model import ClusterView
 
 EMPTY = Evidence(ClusterView(), SECOND, FactStatistics(ClusterView(), SECOND))
-Row = tuple[str, Callable[[], stories.Looks], str, str, float | None]
+Row = tuple[str, Callable[[], stories.Snapshots], str, str, float | None]
 """A test case: (metric name, scenario, phase of the scenario, comparison operator, bound). A bound
 of None means that the metric must have no value.
 """
@@ -154,7 +154,11 @@ BY_HAND = {"terms-refused", "answers-in"}
     [pytest.param(*row, id=f"{row[0]} {row[2]}") for row in ROWS],
 )
 def test_measure_reports_the_expected_value(
-    name: str, story: Callable[[], stories.Looks], moment: str, relation: str, bound: float | None
+    name: str,
+    story: Callable[[], stories.Snapshots],
+    moment: str,
+    relation: str,
+    bound: float | None,
 ) -> None:
     measure, *args = name.split()
     found = MEASURES[measure].read(story()[moment], tuple(args))

@@ -24,7 +24,7 @@ class Gated(SimulatedBackend):
         self.open = asyncio.Event()
         self.making = self.doing = self.most = 0
         self.made: list[int] = []
-        self.trouble: Exception | None = None
+        self.failure: Exception | None = None
 
     async def prepare(
         self, spec: ClusterSpec, *, fresh: bool, progress: Progress, slide: int = 0
@@ -33,8 +33,8 @@ class Gated(SimulatedBackend):
         self.most = max(self.most, self.making + self.doing)
         try:
             await self.open.wait()
-            if self.trouble is not None:
-                raise self.trouble
+            if self.failure is not None:
+                raise self.failure
             self.made.append(spec.nodes)
             return await super().prepare(spec, fresh=fresh, progress=progress, slide=slide)
         finally:
@@ -45,15 +45,15 @@ class Gated(SimulatedBackend):
         self.most = max(self.most, self.making + self.doing)
         try:
             await self.open.wait()
-            if self.trouble is not None:
-                raise self.trouble
+            if self.failure is not None:
+                raise self.failure
             return await super().perform(act, progress)
         finally:
             self.doing -= 1
 
 
 async def turns(performance: Performance, count: int = 5) -> None:
-    """Run the pending tasks."""
+    """Yield to the event loop `count` times, and update the running talk after each time."""
     for _ in range(count):
         await asyncio.sleep(0)
         performance.tick()
@@ -82,7 +82,7 @@ async def test_rapid_slide_changes_prepare_one_cluster_at_a_time() -> None:
 
 async def test_cluster_is_not_replaced_during_an_action() -> None:
     backend = Gated()
-    told = Performance(
+    performance = Performance(
         deck(
             slide(1, cue(Act("kill", ("n3",)), on=KEY), need=THREE),
             slide(2, need=ClusterSpec(nodes=2)),
@@ -90,42 +90,42 @@ async def test_cluster_is_not_replaced_during_an_action() -> None:
         backend,
     )
     backend.open.set()
-    told.go_to_slide(0)
-    await told.wait_until_idle()
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
     backend.open.clear()
-    told.step_forward()
-    await turns(told)
-    told.go_to_slide(1)
-    await turns(told)
+    performance.step_forward()
+    await turns(performance)
+    performance.go_to_slide(1)
+    await turns(performance)
     assert backend.making == 0, "preparation waits for the running action"
     backend.open.set()
-    await told.wait_until_idle()
+    await performance.wait_until_idle()
     assert backend.most == 1
-    assert told.director.slide.number == 2
-    assert told.director.runs == []
-    await told.stop()
+    assert performance.director.slide.number == 2
+    assert performance.director.runs == []
+    await performance.stop()
 
 
 async def test_long_action_is_cancelled_when_its_slide_is_left() -> None:
     backend = Gated()
-    told = Performance(
+    performance = Performance(
         deck(slide(1, cue(Act("audit"), on=KEY), need=THREE), slide(2, need=ClusterSpec(nodes=2))),
         backend,
     )
     backend.open.set()
-    told.go_to_slide(0)
-    await told.wait_until_idle()
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
     backend.open.clear()
-    told.step_forward()
-    await turns(told)
+    performance.step_forward()
+    await turns(performance)
     assert backend.doing == 1
-    told.go_to_slide(1)
-    await turns(told)
+    performance.go_to_slide(1)
+    await turns(performance)
     assert backend.doing == 0
     backend.open.set()
-    await told.wait_until_idle()
-    assert told.director.slide.number == 2
-    await told.stop()
+    await performance.wait_until_idle()
+    assert performance.director.slide.number == 2
+    await performance.stop()
 
 
 async def test_action_of_the_previous_slide_does_not_complete_a_current_one() -> None:
@@ -144,7 +144,7 @@ async def test_action_of_the_previous_slide_does_not_complete_a_current_one() ->
     await asyncio.sleep(0)
     assert backend.doing == 2
     assert again.director.runs[0].at == 0
-    backend.trouble = TalkBackendError("no")
+    backend.failure = TalkBackendError("no")
     backend.open.set()
     await again.wait_until_idle()
     assert again.director.runs[0].state == "failed"
@@ -155,54 +155,56 @@ async def test_action_of_the_previous_slide_does_not_complete_a_current_one() ->
 async def test_backend_error_is_reported_and_the_talk_continues(error: Exception) -> None:
     backend = Gated()
     backend.open.set()
-    backend.trouble = error
-    told = Performance(deck(slide(1, need=THREE), slide(2, cue(Act("heal"))), slide(3)), backend)
-    told.go_to_slide(0)
-    await told.wait_until_idle()
-    assert str(error) in told.director.notice
-    assert str(error) in told.fallback
-    told.step_forward()
+    backend.failure = error
+    performance = Performance(
+        deck(slide(1, need=THREE), slide(2, cue(Act("heal"))), slide(3)), backend
+    )
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
+    assert str(error) in performance.director.notice
+    assert str(error) in performance.fallback
+    performance.step_forward()
     # The first key press retries the cluster's start, and the second retries the action.
     for _ in range(2):
-        await told.wait_until_idle()
-        told.tick()
-    await told.wait_until_idle()
-    assert told.director.runs[0].state == "failed"
-    assert str(error) in told.director.notice
-    told.step_forward()
-    assert told.director.slide.number == 3
-    await told.stop()
+        await performance.wait_until_idle()
+        performance.tick()
+    await performance.wait_until_idle()
+    assert performance.director.runs[0].state == "failed"
+    assert str(error) in performance.director.notice
+    performance.step_forward()
+    assert performance.director.slide.number == 3
+    await performance.stop()
 
 
 async def test_progress_count_updates_one_line() -> None:
     class Counting(SimulatedBackend):
         async def perform(self, act: Act, progress: Progress) -> ActResult:
-            for said in ("n4 joins", "n5 joins", "500 keys written", "1,000 keys written"):
-                progress(said)
+            for message in ("n4 joins", "n5 joins", "500 keys written", "1,000 keys written"):
+                progress(message)
             return ActResult("10 keys moved")
 
-    told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
-    told.go_to_slide(0)
-    await told.wait_until_idle()
-    told.tick()
-    await told.wait_until_idle()
-    assert told.progress_messages == ["n4 joins", "n5 joins", "1,000 keys written"]
-    await told.stop()
+    performance = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), Counting(1))
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
+    performance.tick()
+    await performance.wait_until_idle()
+    assert performance.progress_messages == ["n4 joins", "n5 joins", "1,000 keys written"]
+    await performance.stop()
 
 
 async def test_a_new_cluster_begins_with_an_empty_view() -> None:
-    told = Performance(
+    performance = Performance(
         deck(slide(1, need=THREE), slide(2, need=ClusterSpec(nodes=2))), SimulatedBackend(1)
     )
-    told.go_to_slide(0)
-    await told.wait_until_idle()
-    told.tick()
-    assert len(told.view.nodes) == 3
-    told.step_forward()
-    await told.wait_until_idle()
-    assert sorted(told.view.nodes) == ["n1", "n2"]
-    assert told.renewed == 2
-    await told.stop()
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
+    performance.tick()
+    assert len(performance.view.nodes) == 3
+    performance.step_forward()
+    await performance.wait_until_idle()
+    assert sorted(performance.view.nodes) == ["n1", "n2"]
+    assert performance.renewed == 2
+    await performance.stop()
 
 
 @pytest.mark.slow
@@ -222,20 +224,20 @@ async def test_transient_state_during_an_action_is_observed() -> None:
         claims=claims,
         need=THREE,
     )
-    told = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
-    told.go_to_slide(0)
+    performance = Performance(Deck("", (whole,)), SimulatedBackend(1), unattended=True)
+    performance.go_to_slide(0)
     for _ in range(2_000):
-        await told.wait_until_idle()
-        told.tick()
-        if not told.is_busy and told.director.wait_reason() == "end":
+        await performance.wait_until_idle()
+        performance.tick()
+        if not performance.is_busy and performance.director.wait_reason() == "end":
             break
-        await told.backend.pass_time(50 * MS)
-    told.finish()
-    judged = told.shown[-1].results
+        await performance.backend.pass_time(50 * MS)
+    performance.finish()
+    judged = performance.shown[-1].results
     assert judged[0].state == "broken", "a transient suspicion breaks the claim"
     assert judged[1].state == "held"
     assert 0 < judged[1].at - judged[1].since < 4 * SECOND
-    await told.stop()
+    await performance.stop()
 
 
 async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
@@ -254,22 +256,22 @@ async def test_claim_counts_the_effects_of_an_unfinished_action() -> None:
         claims=(back,),
         need=ClusterSpec(nodes=1, rooms=2, architecture="single"),
     )
-    told = Performance(Deck("", (whole,)), Slow(1), unattended=True)
-    told.go_to_slide(0)
-    await told.wait_until_idle()
-    told.tick()
-    await told.wait_until_idle()
-    told.tick()
-    assert told.claim_results[0].state == "held"
-    await told.stop()
+    performance = Performance(Deck("", (whole,)), Slow(1), unattended=True)
+    performance.go_to_slide(0)
+    await performance.wait_until_idle()
+    performance.tick()
+    await performance.wait_until_idle()
+    performance.tick()
+    assert performance.claim_results[0].state == "held"
+    await performance.stop()
 
 
 async def test_stop_cancels_pending_work() -> None:
     backend = Gated()
-    told = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
-    told.go_to_slide(0)
-    await turns(told)
-    assert told.is_busy
-    await told.stop()
-    assert not told.is_busy
+    performance = Performance(deck(slide(1, cue(Act("heal")), need=THREE)), backend)
+    performance.go_to_slide(0)
+    await turns(performance)
+    assert performance.is_busy
+    await performance.stop()
+    assert not performance.is_busy
     assert backend.making == 0

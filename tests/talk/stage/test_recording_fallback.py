@@ -45,103 +45,103 @@ class Lame(SimulatedBackend):
 
 async def on(path: Path, backend: SimulatedBackend) -> Performance:
     """Return a running talk at its second slide, just after n3 was killed."""
-    told = Performance(DECK, backend)
-    told.recording = open_recording(path, DECK, real_time=False)
-    told.go_to_slide(1)
-    await told.wait_until_idle()
-    told.tick()
-    told.step_forward()
-    told.step_forward()
-    await told.wait_until_idle()
-    told.tick()
-    assert told.director.runs[0].at == 1
-    return told
+    performance = Performance(DECK, backend)
+    performance.recording = open_recording(path, DECK, real_time=False)
+    performance.go_to_slide(1)
+    await performance.wait_until_idle()
+    performance.tick()
+    performance.step_forward()
+    performance.step_forward()
+    await performance.wait_until_idle()
+    performance.tick()
+    assert performance.director.runs[0].at == 1
+    return performance
 
 
-async def play(told: Performance, us: int) -> None:
+async def play(performance: Performance, us: int) -> None:
     """Advance the clock of the running talk."""
     for _ in range(us // (50 * MS)):
-        await told.wait_until_idle()
-        await told.backend.pass_time(50 * MS)
-        told.tick()
+        await performance.wait_until_idle()
+        await performance.backend.pass_time(50 * MS)
+        performance.tick()
 
 
 async def test_recording_resumes_at_the_current_position(path: Path) -> None:
-    told = await on(path, SimulatedBackend(7))
-    step = told.director.step
-    assert told.toggle_recorded_playback()
-    assert (told.backend.makes, told.backend.simulated) == (False, True)
-    assert told.director.slide.number == 2
-    assert told.director.step == step
-    assert told.director.runs[0].state == "waiting"
-    await play(told, 8 * SECOND)
-    assert told.director.caption == "Somebody noticed."
-    told.step_forward()
-    await play(told, 20 * SECOND)
-    assert told.director.runs[0].state == "done"
-    told.step_forward()
-    await told.wait_until_idle()
-    assert told.director.slide.number == 3
-    assert told.shown[-1].slide_index == 1
-    assert [j.state for j in told.shown[-1].results] == ["held", "held", "held"]
-    await play(told, 10 * SECOND)
-    assert [j.state for j in told.claim_results] == ["held"]
-    await told.stop()
+    performance = await on(path, SimulatedBackend(7))
+    step = performance.director.step
+    assert performance.toggle_recorded_playback()
+    assert (performance.backend.makes, performance.backend.simulated) == (False, True)
+    assert performance.director.slide.number == 2
+    assert performance.director.step == step
+    assert performance.director.runs[0].state == "waiting"
+    await play(performance, 8 * SECOND)
+    assert performance.director.caption == "Somebody noticed."
+    performance.step_forward()
+    await play(performance, 20 * SECOND)
+    assert performance.director.runs[0].state == "done"
+    performance.step_forward()
+    await performance.wait_until_idle()
+    assert performance.director.slide.number == 3
+    assert performance.shown[-1].slide_index == 1
+    assert [j.state for j in performance.shown[-1].results] == ["held", "held", "held"]
+    await play(performance, 10 * SECOND)
+    assert [j.state for j in performance.claim_results] == ["held"]
+    await performance.stop()
 
 
 @pytest.mark.slow
 async def test_late_wait_without_a_fallback_switches_only_on_request(path: Path) -> None:
-    told = await on(path, Lame(1))
-    await play(told, 6 * SECOND)
-    assert told.director.runs[0].state == "late", "this wait does not name the recording"
-    assert told.backend.makes
+    performance = await on(path, Lame(1))
+    await play(performance, 6 * SECOND)
+    assert performance.director.runs[0].state == "late", "this wait does not name the recording"
+    assert performance.backend.makes
     for _ in range(2):
-        told.step_forward()
-    told.restart_slide()
-    await told.wait_until_idle()
-    told.tick()
+        performance.step_forward()
+    performance.restart_slide()
+    await performance.wait_until_idle()
+    performance.tick()
     for _ in range(2):
-        told.step_forward()
-    await told.wait_until_idle()
-    told.tick()
-    assert told.toggle_recorded_playback()
-    assert told.toggle_recorded_playback(), "and back again"
-    assert told.backend.makes
-    assert told.director.preparing
-    await told.stop()
+        performance.step_forward()
+    await performance.wait_until_idle()
+    performance.tick()
+    assert performance.toggle_recorded_playback()
+    assert performance.toggle_recorded_playback(), "and back again"
+    assert performance.backend.makes
+    assert performance.director.preparing
+    await performance.stop()
 
 
 async def test_wait_with_a_fallback_switches_to_the_recording(path: Path) -> None:
     text = GOOD.replace("n3 >= 1 within 5s", "n3 >= 1 within 5s else fallback")
-    told = Performance(read(text), Lame(1))
-    told.recording = open_recording(path, told.deck, real_time=False)
-    told.go_to_slide(1)
-    await told.wait_until_idle()
-    told.tick()
-    told.step_forward()
-    told.step_forward()
-    await told.wait_until_idle()
-    told.tick()
-    await play(told, 5 * SECOND + 100 * MS)
-    assert not told.backend.makes
-    assert (told.backend.makes, told.backend.simulated) == (False, True)
-    assert told.director.runs[0].state in ("waiting", "holding")
-    await play(told, 8 * SECOND)
-    assert told.director.runs[0].state == "holding"
-    await told.stop()
+    performance = Performance(read(text), Lame(1))
+    performance.recording = open_recording(path, performance.deck, real_time=False)
+    performance.go_to_slide(1)
+    await performance.wait_until_idle()
+    performance.tick()
+    performance.step_forward()
+    performance.step_forward()
+    await performance.wait_until_idle()
+    performance.tick()
+    await play(performance, 5 * SECOND + 100 * MS)
+    assert not performance.backend.makes
+    assert (performance.backend.makes, performance.backend.simulated) == (False, True)
+    assert performance.director.runs[0].state in ("waiting", "holding")
+    await play(performance, 8 * SECOND)
+    assert performance.director.runs[0].state == "holding"
+    await performance.stop()
 
 
 async def test_switching_back_to_the_cluster_restarts_the_slide(path: Path) -> None:
-    told = await on(path, SimulatedBackend(3))
-    told.toggle_recorded_playback()
-    told.toggle_recorded_playback()
-    await told.wait_until_idle()
-    told.tick()
-    assert (told.backend.makes, told.backend.simulated) == (True, True)
-    assert told.director.step == 0
-    assert told.director.runs[0].state == "pending"
-    assert len(told.view.nodes) == 3
-    await told.stop()
+    performance = await on(path, SimulatedBackend(3))
+    performance.toggle_recorded_playback()
+    performance.toggle_recorded_playback()
+    await performance.wait_until_idle()
+    performance.tick()
+    assert (performance.backend.makes, performance.backend.simulated) == (True, True)
+    assert performance.director.step == 0
+    assert performance.director.runs[0].state == "pending"
+    assert len(performance.view.nodes) == 3
+    await performance.stop()
 
 
 async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> None:
@@ -149,21 +149,21 @@ async def test_failed_cluster_start_falls_back_to_the_recording(path: Path) -> N
         async def prepare(self, *_: object, **__: object) -> bool:  # type: ignore[override]
             raise TalkBackendError("there is no memory left")
 
-    told = Performance(DECK, Broken(1))
-    told.recording = open_recording(path, DECK, real_time=False)
-    told.go_to_slide(1)
-    await told.wait_until_idle()
-    assert not told.backend.makes
-    told.tick()
-    assert len(told.view.nodes) == 3
-    await told.stop()
+    performance = Performance(DECK, Broken(1))
+    performance.recording = open_recording(path, DECK, real_time=False)
+    performance.go_to_slide(1)
+    await performance.wait_until_idle()
+    assert not performance.backend.makes
+    performance.tick()
+    assert len(performance.view.nodes) == 3
+    await performance.stop()
 
 
 async def test_unavailable_switch_shows_a_notice(path: Path) -> None:
-    told = Performance(DECK, SimulatedBackend(1))
-    assert not told.toggle_recorded_playback()
-    assert told.director.notice == NO_RECORDING
-    await told.stop()
+    performance = Performance(DECK, SimulatedBackend(1))
+    assert not performance.toggle_recorded_playback()
+    assert performance.director.notice == NO_RECORDING
+    await performance.stop()
     alone = Performance(DECK, open_recording(path, DECK, real_time=False))
     assert not alone.toggle_recorded_playback()
     assert alone.director.notice == ONLY_RECORDING

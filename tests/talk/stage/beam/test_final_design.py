@@ -1,4 +1,6 @@
-"""Tests of the slides that break the talk's final Elixir design, using its recorded run."""
+"""Tests of the slides that inject faults into the talk's final Elixir application. The tests replay
+a recording instead of starting nodes.
+"""
 
 from __future__ import annotations
 

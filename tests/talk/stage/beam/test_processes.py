@@ -32,7 +32,7 @@ pytestmark = [
 
 
 def alive(pid: int) -> bool:
-    """Return whether the process is running. A zombie is not."""
+    """Return whether the process is running. A zombie process counts as stopped."""
     try:
         state = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8").rpartition(")")[2].split()[0]
     except FileNotFoundError:
@@ -69,7 +69,7 @@ async def test_audit_finds_every_answer_after_a_kill_and_during_a_netsplit() -> 
     try:
         for command in ("final", "kill n3", "split n1,n2"):
             await cluster.perform(tuple(command.split()))
-        # Let both sides acknowledge answers that the other side doesn't have.
+        # Wait until each side of the network split has acknowledged writes that the other lacks.
         enough = acknowledged(cluster) + 30
         for _ in range(300):
             if acknowledged(cluster) >= enough:

@@ -1,4 +1,6 @@
-"""Tests of converting the output of BEAM nodes to facts, and of replaying a recorded run."""
+"""Tests of converting the output of Erlang (BEAM) nodes to cluster events, and of replaying
+recorded output.
+"""
 
 from __future__ import annotations
 
@@ -59,7 +61,7 @@ the heir did not: beam answers-in room-12 = all at end
 """
 
 
-class Told:
+class BeamOutput:
     """Output lines of BEAM nodes, and the cluster view that is built from them."""
 
     def __init__(self) -> None:
@@ -78,65 +80,65 @@ class Told:
         return found.total - len(found.duplicated) - len(found.failed) - len(found.waiting)
 
 
-def up() -> Told:
-    told = Told()
-    told.say("up 25 1.14.0 60", "sees n1 n2 n3", "sees n2 n1 n3", "sees n3 n1 n2")
-    told.say("runs n1", f"runs n2 {' '.join(TWELVE)}", "runs n3")
-    return told
+def up() -> BeamOutput:
+    output = BeamOutput()
+    output.say("up 25 1.14.0 60", "sees n1 n2 n3", "sees n2 n1 n3", "sees n3 n1 n2")
+    output.say("runs n1", f"runs n2 {' '.join(TWELVE)}", "runs n3")
+    return output
 
 
 def test_rooms_that_do_not_restart_are_marked_as_failed() -> None:
-    told = up()
-    assert told.served() == 12
-    told.say("runs n2")
-    told.say(after_ms=400)
-    assert told.served() == 0
-    assert len(check_rooms(told.view, told.now).failed) == 12
+    output = up()
+    assert output.served() == 12
+    output.say("runs n2")
+    output.say(after_ms=400)
+    assert output.served() == 0
+    assert len(check_rooms(output.view, output.now).failed) == 12
 
 
 def test_room_counts_create_no_extra_node() -> None:
-    told = up()
-    told.say("back room-11 264", "counted room-11 20 0")
-    assert set(told.view.nodes) == {N1, N2, N3}
+    output = up()
+    output.say("back room-11 264", "counted room-11 20 0")
+    assert set(output.view.nodes) == {N1, N2, N3}
 
 
 def test_surviving_duplicate_serves_the_room() -> None:
-    told = up()
-    told.say("runs n1 room-7")
-    assert len(check_rooms(told.view, told.now).duplicated) == 1
-    told.say(f"runs n2 {' '.join(room for room in TWELVE if room != 'room-7')}")
-    assert told.served() == 12
+    output = up()
+    output.say("runs n1 room-7")
+    assert len(check_rooms(output.view, output.now).duplicated) == 1
+    output.say(f"runs n2 {' '.join(room for room in TWELVE if room != 'room-7')}")
+    assert output.served() == 12
 
 
 def test_paused_node_is_alive_until_no_peer_lists_it() -> None:
-    told = up()
-    told.view = fold(told.view, told.reader.on_command(("pause", "n3"), told.now))
-    told.say(after_ms=61_000)
-    stop = told.reader.result.stop
+    output = up()
+    output.view = fold(output.view, output.reader.on_command(("pause", "n3"), output.now))
+    output.say(after_ms=61_000)
+    stop = output.reader.result.stop
     assert stop is not None
     assert (stop.known, round(stop.after_s)) == (False, 61)
-    assert told.view.nodes[N3].process == "paused"
-    told.say("sees n1 n2", "sees n2 n1", after_ms=2_000)
-    stop = told.reader.result.stop
+    assert output.view.nodes[N3].process == "paused"
+    output.say("sees n1 n2", "sees n2 n1", after_ms=2_000)
+    stop = output.reader.result.stop
     assert stop is not None
-    assert (stop.known, round(stop.after_s), told.reader.result.state) == (True, 63, "done")
-    assert told.view.nodes[N1].beliefs[N3].state is MemberState.DEAD
+    assert (stop.known, round(stop.after_s), output.reader.result.state) == (True, 63, "done")
+    assert output.view.nodes[N1].beliefs[N3].state is MemberState.DEAD
 
 
 @pytest.mark.wording
 def test_beam_claim_has_no_value_before_its_cues_finish() -> None:
     deck = read_deck(f"A slide\n===\n{HEAL}", "deck.md", measures=MEASURES)
-    claims, told = SlideClaims(deck.slides[0], ClusterView(), 1), up()
+    claims, output = SlideClaims(deck.slides[0], ClusterView(), 1), up()
 
     def stay() -> str:
-        claims.observe([], ClusterView(), told.now, 1.0)
+        claims.observe([], ClusterView(), output.now, 1.0)
         return format_measurement(claims.judgements[1])
 
-    claims.observe_erlang_facts([], ClusterView(), told.now, starting=True)
+    claims.observe_erlang_facts([], ClusterView(), output.now, starting=True)
     assert stay() == "starting Erlang"
-    claims.observe_erlang_facts([], told.view, told.now)
+    claims.observe_erlang_facts([], output.view, output.now)
     assert stay() == "not yet known"
-    claims.evaluate_end_claims(told.view, told.now)
+    claims.evaluate_end_claims(output.view, output.now)
     assert stay() == "12 of 12 rooms"
 
 

@@ -10,7 +10,7 @@ from tests.talk.deck.writing import fenced, read
 TITLE = "T\n===\n\n"
 
 
-def said(text: str) -> list[tuple[int, str]]:
+def messages(text: str) -> list[tuple[int, str]]:
     return [(found.line, found.message) for found in overflow_warnings(read(text))]
 
 
@@ -31,7 +31,7 @@ def said(text: str) -> list[tuple[int, str]]:
     ],
 )
 def test_content_that_fits_has_no_warning(text: str) -> None:
-    assert said(text) == []
+    assert messages(text) == []
 
 
 @pytest.mark.parametrize(
@@ -55,7 +55,7 @@ def test_content_that_fits_has_no_warning(text: str) -> None:
 def test_overflow_is_reported_with_its_line_and_screen_size(
     text: str, line: int, what: str
 ) -> None:
-    found = said(text)
+    found = messages(text)
     assert any(at == line and what in sentence for at, sentence in found), found
     assert all(sentence.endswith(("at 80x24", "at 120x36")) for _, sentence in found)
 
@@ -65,11 +65,13 @@ def test_picture_crowded_out_by_text_gets_a_warning() -> None:
         f"claim number {n} is one that takes two rows, or so it seems: views = 1 always"
         for n in range(5)
     )
-    found = said(TITLE + "- a\n" * 7 + "\n" + fenced("live", "events") + fenced("claim", claims))
+    found = messages(
+        TITLE + "- a\n" * 7 + "\n" + fenced("live", "events") + fenced("claim", claims)
+    )
     assert any(sentence.startswith("events ") and "80x24" in sentence for _, sentence in found)
 
 
 def test_every_picture_and_caption_is_checked() -> None:
     cue = 'show events\nsay "short"\nhold\nsay "' + "long " * 60 + 'end"'
-    found = said(TITLE + fenced("live", "matrix") + fenced("cue", cue))
+    found = messages(TITLE + fenced("live", "matrix") + fenced("cue", cue))
     assert {line for line, _ in found} == {4 + 3 + 4}
