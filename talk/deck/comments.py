@@ -48,6 +48,13 @@ FRONT_MATTER_KEYS: Final = ("title", "sub_title", "author", "authors", "event", 
 IGNORED_FRONT_MATTER_KEYS: Final = ("options", "theme")
 SUPPORTED_OPTIONS: Final = ("end_slide_shorthand", "implicit_slide_ends")
 """The keys under `options` in the front matter that masterless supports."""
+_EXAMPLE_VALUES: Final = {
+    "incremental_lists": "true",
+    "column_layout": "[1, 1]",
+    "column": "0",
+    "include": "more.md",
+    "speaker_note": "Wait for n7.",
+}
 VALUELESS_COMMANDS: Final = frozenset(
     {"pause", "end_slide", "reset_layout", "jump_to_middle", "skip_slide"}
 )
@@ -100,9 +107,9 @@ def parse_comment(
         )
     content = inside.strip()
     first = line + inside[: len(inside) - len(inside.lstrip())].count("\n")
-    if "\n" not in content:
-        return _parse_single_line(source, content, first, collect_errors)
-    if content.startswith(("talk:", "speaker_note:")):
+    if content.startswith(("vim:", "//", "comment:")) or content in ("{{{", "}}}"):
+        return []
+    if "\n" not in content or content.startswith(("talk:", "speaker_note:")):
         return _parse_command(source, content, first, collect_errors)
     return []
 
@@ -136,14 +143,6 @@ def _typo_hint(source: DeckSource, word: str, known_keywords: Sequence[str]) -> 
     return f"; did you mean {similar[0]}?" if similar else ""
 
 
-def _parse_single_line(
-    source: DeckSource, content: str, line: int, collect_errors: ErrorCollector
-) -> list[DeckCommand | DeckSetting]:
-    if content.startswith(("vim:", "//", "comment:")) or content in ("{{{", "}}}"):
-        return []
-    return _parse_command(source, content, line, collect_errors)
-
-
 def _parse_command(
     source: DeckSource, content: str, line: int, collect_errors: ErrorCollector
 ) -> list[DeckCommand | DeckSetting]:
@@ -163,27 +162,16 @@ def _parse_command(
             source.warn(line, f"this comment is ignored, because {name} takes no value")
             return []
         return [DeckCommand(name, line=line)]
+    example = f"<!-- {name}: {_EXAMPLE_VALUES[name]} -->"
     if not colon:
-        raise source.error(line, f"{name} needs a value: <!-- {name}: {_example_value(name)} -->")
+        raise source.error(line, f"{name} needs a value: {example}")
     loaded = _load_yaml(source, content, line)
     value = loaded.get(name) if _is_map(loaded) and len(loaded) == 1 else None
     if isinstance(value, str):
         return [DeckCommand(name, value, line)]
     if _is_string_list(value):
         return [DeckCommand(name, list(value), line)]
-    raise source.error(
-        line, f"invalid value for {name}; write <!-- {name}: {_example_value(name)} -->"
-    )
-
-
-def _example_value(name: str) -> str:
-    return {
-        "incremental_lists": "true",
-        "column_layout": "[1, 1]",
-        "column": "0",
-        "include": "more.md",
-        "speaker_note": "Wait for n7.",
-    }[name]
+    raise source.error(line, f"invalid value for {name}; write {example}")
 
 
 def parse_settings(
@@ -307,11 +295,7 @@ def _load_yaml(source: DeckSource, text: str, line: int) -> object:
         raise source.error(
             line + line_number, f"invalid YAML ({reason}); put text that contains a colon in quotes"
         ) from None
-    except (
-        yaml.YAMLError,
-        ValueError,
-        OverflowError,
-    ):  # `chr` rejects an escape that is too large.
+    except (yaml.YAMLError, ValueError, OverflowError):  # `chr` rejects a very large escape.
         raise source.error(line, f"invalid YAML: {quote(text)}") from None
 
 

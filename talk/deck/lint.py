@@ -85,7 +85,7 @@ def lint(deck: Deck) -> list[LintWarning]:
         actions += slide_actions(slide)
         slide_warnings = [warning for check in CHECKS for warning in check(slide)]
         slide_warnings += _check_trigger_nodes(slide, actions, need)
-        slide_warnings.sort(key=lambda complaint: complaint.line)
+        slide_warnings.sort(key=lambda warning: warning.line)
         warnings += [replace(warning, path=slide.path) for warning in slide_warnings]
     return warnings
 
@@ -151,10 +151,8 @@ def speaking_time_summary(deck: Deck) -> str:
     empty if the deck has no notes or no planned times.
     """
     main_slides = [slide for slide in deck.slides if is_in_main_sequence(slide)]
-    spoken, planned = (
-        sum(map(speaking_time_s, main_slides)),
-        sum(slide.seconds for slide in main_slides),
-    )
+    spoken = sum(map(speaking_time_s, main_slides))
+    planned = sum(slide.seconds for slide in main_slides)
     if not (spoken and planned):
         return ""
     overlong = [
@@ -208,15 +206,11 @@ def _check_standalone_slide(slide: Slide) -> Iterator[LintWarning]:
 
 
 def _check_fallback_recording(deck: Deck) -> Iterator[LintWarning]:
-    waiting = [slide for slide in deck.slides if any(_wait_steps(slide))]
+    waiting = [slide for slide in deck.slides if slide.cue_steps(Wait)]
     if waiting and not deck.fallback:
         numbers = ", ".join(str(slide.number) for slide in waiting)
         message = f"there is no fallback if a wait times out on slide {numbers}; specify a recording with talk: {{fallback: x.rec}}"
         yield LintWarning(1, message, "fallback")
-
-
-def _wait_steps(slide: Slide) -> Iterator[Wait]:
-    return (step for cue in slide.cues for step in cue.steps if isinstance(step, Wait))
 
 
 def _check_cues(slide: Slide) -> Iterator[LintWarning]:
@@ -238,29 +232,25 @@ def _check_claims(slide: Slide) -> Iterator[LintWarning]:
     played = {act.args[0] for act in slide_actions(slide) if act.verb == "play" and act.args}
     for claim in slide.claims:
         if claim.pair:
-            if claim.pair not in played:
-                message = (
-                    f"this slide never runs the experiment {claim.pair}; add `play "
-                    f"{claim.pair}` to a cue"
-                )
-                yield LintWarning(claim.line, message, "undecided")
+            if claim.pair in played:
+                continue
+            message = f"this slide never runs the experiment {claim.pair}; add `play {claim.pair}` to a cue"
         elif claim.when == "at" and claim.alias == "end" and not slide.cues:
             message = "this `at end` claim cannot be evaluated, because the slide has no cues"
-            yield LintWarning(claim.line, message, "undecided")
         elif claim.alias and claim.alias != "end" and claim.alias not in names:
             message = (
                 f"this claim cannot be evaluated, because the slide has no cue named {claim.alias}"
             )
-            yield LintWarning(claim.line, message, "undecided")
         elif claim.when == "within" and not slide.cues:
             message = "this claim has a deadline, but the slide has no cue that could make it true"
-            yield LintWarning(claim.line, message, "undecided")
         elif claim.when == "within" and _is_premature_agreement_claim(slide, claim):
             message = (
                 "this claim holds trivially, because the nodes still agree until they "
                 "detect the fault; claim what they detect, or use `at end`"
             )
-            yield LintWarning(claim.line, message, "undecided")
+        else:
+            continue
+        yield LintWarning(claim.line, message, "undecided")
 
 
 def _is_premature_agreement_claim(slide: Slide, claim: DeckClaim) -> bool:
@@ -288,30 +278,23 @@ def _check_trigger_nodes(
 
     Such a cue waits for a condition on a node, but no action affects that node.
     """
-    affects_all_nodes = any(act.verb in ("partition", "undo", "heal") for act in actions)
+    if any(act.verb in ("partition", "undo", "heal") for act in actions):
+        return
     touched = {name for act in actions for arg in act.args for name in arg.split(",")}
     for cue in slide.cues:
         condition = cue.trigger.predicate
-        for name in _node_arguments(condition) if condition and not affects_all_nodes else ():
-            if (
-                name not in touched
-                and node_number(name) <= spec.nodes
-                and _needs_event_to_hold(condition)
-            ):
+        for name in condition.args if condition and _needs_event_to_hold(condition) else ():
+            if name not in touched and 0 < node_number(name) <= spec.nodes:
                 message = f"this cue waits for a change in {name}, but no action affects that node"
                 yield LintWarning(cue.line, message, "unreachable")
 
 
-def _node_arguments(condition: Predicate | None) -> Iterator[str]:
-    return (arg for arg in (condition.args if condition else ()) if node_number(arg))
-
-
-def _needs_event_to_hold(condition: Predicate | None) -> bool:
+def _needs_event_to_hold(condition: Predicate) -> bool:
     """Return whether a condition can only become true after some event has occurred.
 
     This is the case if the condition requires a nonzero value, as `suspecting n4 >= 1` does.
     """
-    return condition is not None and condition.relation in (">", ">=", "=") and condition.bound != 0
+    return condition.relation in (">", ">=", "=") and condition.bound != 0
 
 
 def _check_code_languages(slide: Slide) -> Iterator[LintWarning]:

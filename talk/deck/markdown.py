@@ -68,7 +68,8 @@ def parse_content(source: DeckSource, node: SyntaxTreeNode, depth: int = 0) -> l
             )
             return []
         case _:
-            source.warn(line, f"unsupported Markdown is ignored: {_quote_node_for_error(node)}")
+            text = node.content or node.type.replace("_", " ")
+            source.warn(line, f"unsupported Markdown is ignored: {quote(text)}")
             return []
 
 
@@ -193,10 +194,6 @@ def _parse_code_block(source: DeckSource, node: SyntaxTreeNode, depth: int) -> B
     lines: tuple[tuple[Run, ...], ...] = tuple(((row, "code"),) for row in rows)
     block = Block("code", lines, depth=depth, language=block_language, line=first_line_number(node))
     return apply_attributes(source, block, node.info if node.type == "fence" else "")
-
-
-def _quote_node_for_error(node: SyntaxTreeNode) -> str:
-    return quote(node.content or node.type.replace("_", " "))
 
 
 class _BoundedTokenList(list[Token]):

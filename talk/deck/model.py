@@ -6,7 +6,7 @@ element keeps its source line number, so that later errors can refer to it.
 
 from __future__ import annotations
 
-from typing import Final, Literal
+from typing import Final, Literal, TypeVar
 
 from msgspec import Struct
 
@@ -229,6 +229,7 @@ class Sleep(Struct, frozen=True, tag="sleep"):
 
 
 Step = Act | Wait | Hold | Say | Show | Freeze | Sleep
+_StepT = TypeVar("_StepT", bound=Step)
 
 
 class Cue(Struct, frozen=True):
@@ -305,6 +306,10 @@ class Slide(Struct, frozen=True):
     part: str = ""
     """Name of the part of the talk that this slide starts."""
 
+    def cue_steps(self, step_type: type[_StepT]) -> list[_StepT]:
+        """Return the steps of one type from all of the slide's cues, in order."""
+        return [step for cue in self.cues for step in cue.steps if isinstance(step, step_type)]
+
     @property
     def alternates_code(self) -> bool:
         """Whether the slide alternates between its code and its diagrams when there isn't room for
@@ -312,8 +317,7 @@ class Slide(Struct, frozen=True):
 
         This is true if the slide has a code block and also has a `show` or `hide` step.
         """
-        shows = any(isinstance(step, Show) for cue in self.cues for step in cue.steps)
-        return shows and any(block.kind == "code" for block in self.blocks)
+        return bool(self.cue_steps(Show)) and any(block.kind == "code" for block in self.blocks)
 
     def shows_code_before(self, diagram: Diagram) -> bool:
         """Return whether the slide's code has been displayed by the time `diagram`
@@ -321,7 +325,7 @@ class Slide(Struct, frozen=True):
 
         If a slide starts with a diagram, its code isn't displayed until a `hide` step runs.
         """
-        steps = [step.live for cue in self.cues for step in cue.steps if isinstance(step, Show)]
+        steps = [step.live for step in self.cue_steps(Show)]
         return diagram in steps and (not self.diagrams or None in steps[: steps.index(diagram)])
 
     @property
@@ -332,12 +336,12 @@ class Slide(Struct, frozen=True):
 
 def slide_actions(slide: Slide) -> list[Act]:
     """Return the actions of all cues on a slide."""
-    return [step for cue in slide.cues for step in cue.steps if isinstance(step, Act)]
+    return slide.cue_steps(Act)
 
 
 def diagrams_of(slide: Slide) -> tuple[Diagram, ...]:
     """Return all diagrams of a slide, including those that its cues display."""
-    cue_diagrams = (step.live for cue in slide.cues for step in cue.steps if isinstance(step, Show))
+    cue_diagrams = (step.live for step in slide.cue_steps(Show))
     return (*slide.diagrams, *(live for live in cue_diagrams if live is not None))
 
 

@@ -235,6 +235,8 @@ class _Reader:
         is_file_block = node.type == "fence" and code_block_language(node) == FILE
         if is_file_block or node.type == "front_matter":
             self._count_yaml_toward_limit(node.content, line)
+        if node.type not in ("front_matter", "hr"):
+            self._draft.begin(line)
         match node.type:
             case "front_matter":
                 self._parse_front_matter(node, line)
@@ -245,17 +247,13 @@ class _Reader:
                     )
                 self._end_slide(line)
             case "heading" if node.markup in ("=", "-"):
-                self._draft.begin(line)
                 self._add_title(plain_text(styled_lines(source, node)), line, node.markup)
             case "fence" if code_block_language(node) in CONTROL_LANGUAGES:
-                self._draft.begin(line)
                 self._parse_control_block(node, line)
             case "fence" if is_file_block and "path:" in node.content:
-                self._draft.begin(line)
                 block = apply_attributes(source, self._parse_file_block(node, line), node.info)
                 self._draft.add_blocks([block], line)
             case _:
-                self._draft.begin(line)
                 self._add_content(node)
 
     def _count_yaml_toward_limit(self, text: str, line: int) -> None:
@@ -285,12 +283,10 @@ class _Reader:
     def _parse_file_block(self, node: SyntaxTreeNode, line: int) -> Block:
         """Return a code block with the excerpt that a `file` block selects."""
         source, content = self._context.source, node.content
-        settings = {
-            key.key: key
-            for key in parse_settings(
-                source, content, line + 1, FILE, FILE_KEYS, nullcontext, top_level=True
-            )
-        }
+        parsed = parse_settings(
+            source, content, line + 1, FILE, FILE_KEYS, nullcontext, top_level=True
+        )
+        settings = {setting.key: setting for setting in parsed}
         path_setting = settings.get("path", DeckSetting("path", "", line))
         value = path_setting.text
         path = os.path.normpath(os.path.join(os.path.dirname(source.path), value))
@@ -381,17 +377,13 @@ class _Reader:
     # --- assembling slides and the deck ------------------------------------------------------------
 
     def _end_slide(self, line: int) -> None:
-        if len(self._slides) >= SLIDES_MAX:
-            self._draft, already_reported, self._slide_limit_reported = (
-                SlideDraft(self._context, line + 1),
-                self._slide_limit_reported,
-                True,
-            )
-            if already_reported:
-                return
-            raise self._context.source.error(line, f"a deck can have at most {SLIDES_MAX} slides")
-        number = len(self._slides) + 1 + self._title_slide_count
         draft, self._draft = self._draft, SlideDraft(self._context, line + 1)
+        if len(self._slides) >= SLIDES_MAX:
+            if self._slide_limit_reported:
+                return
+            self._slide_limit_reported = True
+            raise self._context.source.error(line, f"a deck can have at most {SLIDES_MAX} slides")
+        number = len(self._slides) + 1 + self._has_title_slide
         with self._context.collect_errors():
             slide = draft.build_slide(number, self._deck_state)
             self._slides.append(slide)
@@ -401,27 +393,23 @@ class _Reader:
                 raise self._context.source.error(slide.line, str(error)) from None
 
     @property
-    def _title_slide_count(self) -> int:
-        """The number of automatically generated title slides, which is 0 or 1.
+    def _has_title_slide(self) -> bool:
+        """Whether a title slide is generated automatically.
 
         As in presenterm, a title slide is generated if the front matter contains metadata.
         """
-        return int(any(key not in ("options", "theme") for key in self._front))
+        return any(key not in ("options", "theme") for key in self._front)
 
     def build_deck(self, path: str) -> Deck:
         source = self._context.source
         if self._draft.begun:
             self._end_slide(self._draft.line)
-        if not self._slides and not self._title_slide_count and not self._context.error_count:
+        if not self._slides and not self._has_title_slide and not self._context.error_count:
             raise source.error(1, "the deck is empty; add at least one slide")
-        seconds, fallback = 0.0, ""
-        duration = self._settings.get("duration")
-        if duration is not None:
-            seconds = _parse_seconds(source, duration)
-        if "fallback" in self._settings:
-            fallback = self._settings["fallback"].text
-        intro = (self._build_title_slide(),) if self._title_slide_count else ()
+        seconds = self._setting_in_seconds("duration")
+        fallback = self._settings["fallback"].text if "fallback" in self._settings else ""
         front = {key: self._front[key].text for key in self._front if key != "options"}
+        intro = (self._build_title_slide(front),) if self._has_title_slide else ()
         title = front.get("title", "") or next((s.title for s in self._slides if s.title), "")
         author = front.get("author", "") or front.get("authors", "")
         return Deck(
@@ -448,25 +436,27 @@ class _Reader:
                 slides[index] = replace(slide, blocks=(*slide.blocks, block))
         return tuple(slides)
 
-    def _build_title_slide(self) -> Slide:
-        source = self._context.source
-        front = {key: self._front[key].text for key in self._front if key != "options"}
+    def _setting_in_seconds(self, key: str) -> float:
+        if (setting := self._settings.get(key)) is None:
+            return 0.0
+        return self._context.source.parse_duration_us(setting.text, setting.line, key) / US["s"]
+
+    def _build_title_slide(self, front: Mapping[str, str]) -> Slide:
         below = (
             front.get("author", ""),
             front.get("authors", ""),
             ", ".join(front[key] for key in ("event", "location", "date") if front.get(key)),
         )
         words = tuple(Block("text", (((text, ""),),), line=1) for text in below if text)
-        planned = self._settings.get("intro")
         return Slide(
             1,
             front.get("title", ""),
             front.get("sub_title", ""),
             words,
             centred=True,
-            seconds=_parse_seconds(source, planned) if planned else 0.0,
+            seconds=self._setting_in_seconds("intro"),
             line=1,
-            path=source.path,
+            path=self._context.source.path,
         )
 
 
@@ -474,7 +464,7 @@ def _estimate_layout_cost(slide: Slide) -> int:
     """Estimate the work needed to check that a slide fits the screen. That check renders the slide
     once for each combination of diagram and caption.
     """
-    captions = sum(isinstance(step, Say) for cue in slide.cues for step in cue.steps)
+    captions = len(slide.cue_steps(Say))
     size = sum(
         sum(len(text) + 1 for runs in block.lines for text, _ in runs)
         + sum(len(cell) + 1 for row in block.rows for cell in row)
@@ -497,8 +487,3 @@ def _select_excerpt_lines(text: str, settings: Mapping[str, DeckSetting]) -> tup
         )
     first, last = (int(number[:9] or 0) for number in numbers)
     return extract_lines(text, first or 1, last)
-
-
-def _parse_seconds(source: DeckSource, setting: DeckSetting) -> float:
-    text = setting.text
-    return source.parse_duration_us(text, setting.line, setting.key) / US["s"]

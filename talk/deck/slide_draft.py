@@ -66,7 +66,7 @@ class SlideDraft:
         self.begun = False
         """Whether the slide has any content, including commands."""
         self.has_content = False
-        """Whether the slide has text or a `add_live_block`, `add_cue` or `claim` block."""
+        """Whether the slide has text or a `live`, `cue` or `claim` block."""
         self._titles: list[str] = []
         self._blocks: list[Block] = []
         self._footnotes: list[Block] = []
@@ -207,11 +207,9 @@ class SlideDraft:
         self._column = int(value) + 1
 
     def _parse_boolean(self, text: str, line: int, label: str) -> bool:
-        if text.lower() in TRUE:
-            return True
-        if text.lower() in FALSE:
-            return False
-        raise self._source.error(line, f"{label} must be true or false, not {quote(text)}")
+        if text.lower() not in (*TRUE, *FALSE):
+            raise self._source.error(line, f"{label} must be true or false, not {quote(text)}")
+        return text.lower() in TRUE
 
     def add_setting(self, item: DeckSetting) -> None:
         """Record a slide setting: `stage`, `part`, `question`, `appendix` or `plan`."""
@@ -286,7 +284,7 @@ class SlideDraft:
             self._check_node_and_room_names(deck_state)
         titles = (*self._titles, "", "")
         settings = self._settings
-        plan = settings.get("plan")
+        plan, appendix = settings.get("plan"), settings.get("appendix")
         return Slide(
             number,
             titles[0],
@@ -300,7 +298,8 @@ class SlideDraft:
             self._need,
             self._integer_setting("stage", STAGES),
             self._integer_setting("question", QUESTIONS_MAX),
-            "appendix" in settings and self._boolean_setting(settings["appendix"]),
+            appendix is not None
+            and self._parse_boolean(str(appendix.value), appendix.line, "appendix"),
             "jump_to_middle" in self._flags,
             self._start_source.parse_duration_us(str(plan.value), plan.line, "plan") / US["s"]
             if plan
@@ -336,18 +335,15 @@ class SlideDraft:
             )
         return int(text)
 
-    def _boolean_setting(self, setting: DeckSetting) -> bool:
-        return self._parse_boolean(str(setting.value), setting.line, setting.key)
-
     def _check_cue_names(self) -> None:
-        known = [slide_cue.alias for slide_cue in self._cues if slide_cue.alias]
-        for slide_claim in self._claims:
-            if slide_claim.alias and slide_claim.alias != END and slide_claim.alias not in known:
-                hint = suggest_keyword(slide_claim.alias, (*known, END))
+        known = [cue.alias for cue in self._cues if cue.alias]
+        for claim in self._claims:
+            if claim.alias and claim.alias != END and claim.alias not in known:
+                hint = suggest_keyword(claim.alias, (*known, END))
                 with self.context.collect_errors():
                     raise self._start_source.error(
-                        slide_claim.line,
-                        f"this slide has no cue named {quote(slide_claim.alias)}; {hint}",
+                        claim.line,
+                        f"this slide has no cue named {quote(claim.alias)}; {hint}",
                     )
 
     def _check_node_and_room_names(self, state: DeckParseState) -> None:
@@ -357,9 +353,7 @@ class SlideDraft:
         if self._need is not None:
             state.need, state.added = self._need, 0
             state.filled.clear()
-        acts = [
-            step for slide_cue in self._cues for step in slide_cue.steps if isinstance(step, Act)
-        ]
+        acts = [step for cue in self._cues for step in cue.steps if isinstance(step, Act)]
         state.added += sum(act.verb == "add" for act in acts)
         state.filled |= {act.args[0] for act in acts if act.verb == "fill"}
         nodes = state.need.nodes + state.added
@@ -384,15 +378,11 @@ class SlideDraft:
                     )
 
     def _conditions_with_lines(self) -> list[tuple[Predicate, int]]:
-        conditions = [
-            (slide_claim.predicate, slide_claim.line)
-            for slide_claim in self._claims
-            if slide_claim.predicate
-        ]
-        for slide_cue in self._cues:
-            if slide_cue.trigger.predicate:
-                conditions.append((slide_cue.trigger.predicate, slide_cue.line))
+        conditions = [(claim.predicate, claim.line) for claim in self._claims if claim.predicate]
+        for cue in self._cues:
+            if cue.trigger.predicate:
+                conditions.append((cue.trigger.predicate, cue.line))
             conditions += [
-                (step.predicate, step.line) for step in slide_cue.steps if isinstance(step, Wait)
+                (step.predicate, step.line) for step in cue.steps if isinstance(step, Wait)
             ]
         return conditions

@@ -16,10 +16,7 @@ def matching_slide_index(old: Deck, slide_index: int, new: Deck) -> int:
     that is now in its position.
     """
     slide_index = max(0, slide_index)
-    before, after = (
-        [*map(_title_or_first_line, old.slides)],
-        [*map(_title_or_first_line, new.slides)],
-    )
+    before, after = ([*map(_title_or_first_line, deck.slides)] for deck in (old, new))
     if before.count(before[slide_index]) == after.count(before[slide_index]) == 1:
         return after.index(before[slide_index])
     changes = SequenceMatcher(None, before, after, autojunk=False).get_opcodes()

@@ -4,20 +4,22 @@ from __future__ import annotations
 
 from talk.deck.grammar.conditions import parse_predicate
 from talk.deck.grammar.cue_block import ALIAS, BlockContext
-from talk.deck.grammar.tokens import DeckSource, quote, suggest_keyword
+from talk.deck.grammar.tokens import DeckSource, quote
 from talk.deck.model import DeckClaim, When
 
 CLAIM_FORMS = (
     "`SENTENCE: PREDICATE always [since CUE]`, `... within 3s [of CUE]` or `... at CUE|end`"
     ", or `pair NAME`"
 )
+_ClaimTiming = tuple[When, str, int, list[str]]
+"""A claim's rule, its cue's name, its deadline in microseconds, and the words of its condition."""
 
 
 def parse_claim(context: BlockContext, text: str, line: int) -> DeckClaim | None:
     """Parse one line of a `claim` block. Return None if the line is blank or a comment."""
     source = context.source
-    text = _strip_comment(text).strip()
-    if not text:
+    text = text.split(" # ")[0].strip()
+    if not text or text.startswith("#"):
         return None
     words = text.split()
     if words[0] == "pair" and ":" not in text:
@@ -40,15 +42,12 @@ def _parse_experiment_claim(context: BlockContext, words: list[str], line: int) 
         raise context.source.error(
             line, "`pair` takes one experiment name, as in `pair two-masters`"
         )
-    if context.pairs is not None and words[1] not in context.pairs:
-        hint = suggest_keyword(words[1], sorted(context.pairs))
-        raise context.source.error(line, f"unknown experiment {quote(words[1])}; {hint}")
+    if context.pairs is not None:
+        context.source.parse_keyword(words[1], sorted(context.pairs), line, "experiment")
     return DeckClaim("", None, "at", "end", pair=words[1], line=line)
 
 
-def _parse_claim_timing(
-    source: DeckSource, words: list[str], line: int
-) -> tuple[When, str, int, list[str]]:
+def _parse_claim_timing(source: DeckSource, words: list[str], line: int) -> _ClaimTiming:
     match words:
         case [*measured, "always"]:
             return "always", "", 0, measured
@@ -80,9 +79,3 @@ def _parse_cue_name(source: DeckSource, text: str, line: int) -> str:
     if not ALIAS.fullmatch(text):
         raise source.error(line, f"{quote(text)} is not a valid cue name")
     return text
-
-
-def _strip_comment(text: str) -> str:
-    if text.lstrip().startswith("#"):
-        return ""
-    return text.split(" # ")[0]

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final, Protocol, get_args
 
-from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote, suggest_keyword
+from talk.deck.grammar.tokens import NUMBER, US, DeckSource, parse_number, quote
 from talk.deck.model import ALL, Predicate, Relation
 from talk.deck.vocabulary import BEAM
 
@@ -91,11 +91,7 @@ def _find_measure(
         if not _NAME.fullmatch(name):
             raise source.error(line, f"{quote(name)} is not a valid measure name")
         return None
-    known = measures.get(name)
-    if known is None:
-        raise source.error(
-            line, f"unknown measure {quote(name)}; {suggest_keyword(name, measures)}"
-        )
+    known = measures[source.parse_keyword(name, measures, line, "measure")]
     _check_measure_arguments(source, name, args, known, line)
     return known
 

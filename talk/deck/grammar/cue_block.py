@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec import Struct
 
-from cluster.config import ArchitectureName
 from cluster.values.faults import (
     DELAY_MS_MAX,
     LOST_PERCENT_MAX,
@@ -161,50 +160,33 @@ def _is_cluster_spec(words: list[DeckToken]) -> bool:
 
 def _parse_cluster_spec(source: DeckSource, words: list[str], line: int) -> ClusterSpec:
     fields: dict[str, str] = {}
-    fresh = False
-    for word in words:
+    for word in (word for word in words if word != "fresh"):
         key, _, value = word.partition("=")
-        if word == "fresh":
-            fresh = True
-        elif key not in ("nodes", "architecture", "rooms", "answers"):
+        if key not in ("nodes", "architecture", "rooms", "answers"):
             hint = suggest_keyword(key, ("nodes", "architecture", "rooms", "answers", "fresh"))
             raise source.error(line, f"unknown start option {quote(word)}; {hint}")
-        elif key in fields:
+        if key in fields:
             raise source.error(line, f"{key} is given twice")
-        else:
-            fields[key] = value
+        fields[key] = value
     base = ClusterSpec()
+    nodes, rooms = fields.get("nodes", str(base.nodes)), fields.get("rooms", str(base.rooms))
+    architecture = fields.get("architecture", base.architecture)
     return ClusterSpec(
-        nodes=_parse_integer(
-            source, fields.get("nodes", str(base.nodes)), 1, NODES_MAX, "nodes", line
-        ),
-        architecture=_parse_architecture(
-            source, fields.get("architecture", base.architecture), line
-        ),
-        rooms=_parse_integer(
-            source, fields.get("rooms", str(base.rooms)), 0, ROOMS_MAX, "rooms", line
-        ),
+        nodes=_parse_integer(source, nodes, 1, NODES_MAX, "nodes", line),
+        architecture=source.parse_keyword(architecture, ARCHITECTURES, line, "architecture"),
+        rooms=_parse_integer(source, rooms, 0, ROOMS_MAX, "rooms", line),
         answers_per_s=_parse_rate(source, fields.get("answers", f"{base.answers_per_s:g}"), line),
-        fresh=fresh,
+        fresh="fresh" in words,
         line=line,
     )
 
 
-def _parse_architecture(source: DeckSource, text: str, line: int) -> ArchitectureName:
-    for name in ARCHITECTURES:
-        if name == text:
-            return name
-    hint = suggest_keyword(text, ARCHITECTURES)
-    raise source.error(line, f"unknown architecture {quote(text)}; {hint}")
-
-
 def _parse_integer(
-    source: DeckSource, text: str, minimum: int, maximum: int, label: str, line: int
+    source: DeckSource, text: str, low: int, high: int, label: str, line: int
 ) -> int:
-    if not re.fullmatch(r"[0-9]{1,9}", text) or not minimum <= int(text) <= maximum:
-        raise source.error(
-            line, f"{label} must be a whole number from {minimum} to {maximum}, not {quote(text)}"
-        )
+    if not re.fullmatch(r"[0-9]{1,9}", text) or not low <= int(text) <= high:
+        message = f"{label} must be a whole number from {low} to {high}, not {quote(text)}"
+        raise source.error(line, message)
     return int(text)
 
 
@@ -285,7 +267,10 @@ def _parse_action(context: BlockContext, words: list[str], line: int) -> Act:
     source, name, args = context.source, words[0], words[1:]
     verb = VERBS.get(name) or context.extra_verbs.get(name)
     if verb is None:
-        raise source.error(line, _unknown_step_message(name))
+        message = f"unknown step {quote(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
+        if name in ("on", "after", "at"):
+            message = "a cue can have only one trigger; open another ```cue block for this one"
+        raise source.error(line, message)
     if not verb.args_min <= len(args) <= verb.args_max:
         usage = f"`{name} {verb.synopsis}`" if verb.synopsis else f"`{name}` without arguments"
         raise source.error(
@@ -316,11 +301,7 @@ def _parse_step_command(source: DeckSource, words: list[str], line: int) -> Act:
 
 def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None:
     act, *targets = args
-    known = BEAM_ACTS.get(act)
-    if known is None:
-        raise source.error(
-            line, f"unknown BEAM action {quote(act)}; {suggest_keyword(act, BEAM_ACTS)}"
-        )
+    known = BEAM_ACTS[source.parse_keyword(act, BEAM_ACTS, line, "BEAM action")]
     if len(targets) != min(1, len(known)) or not set(targets) <= set(known):
         usage = f"`{BEAM} {act}` without arguments" if not known else f"`{BEAM} {act} {known[0]}`"
         hint = f" (valid arguments are {known[0]} to {known[-1]})" if known else ""
@@ -329,63 +310,29 @@ def _check_erlang_action(source: DeckSource, args: list[str], line: int) -> None
         )
 
 
-def _unknown_step_message(name: str) -> str:
-    if name in ("on", "after", "at"):
-        return "a cue can have only one trigger; open another ```cue block for this one"
-    return f"unknown step {quote(name)}; {suggest_keyword(name, (*VERBS, *CONTROL_STEPS))}"
-
-
 def _check_argument(context: BlockContext, name: str, arg: str, kind: str, line: int) -> None:
-    source = context.source
+    source, nodes = context.source, arg.split(",")
+    if kind == "COUNT":
+        _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
+    if kind == "PAIR" and context.pairs is not None:
+        source.parse_keyword(arg, sorted(context.pairs), line, "experiment")
     match kind:
-        case "NODE":
-            if arg != MASTER and not node_number(arg):
-                message = f"{name} takes a node, as in n4, or `{MASTER}`, not {quote(arg)}"
-                raise source.error(line, message)
-        case "NODE,NODE":
-            nodes = arg.split(",")
-            if not all(node_number(node) for node in nodes) or len(set(nodes)) < len(nodes):
-                raise source.error(
-                    line,
-                    f"invalid node list {quote(arg)} for `{name}`; use comma-separated names such as n1,n2",
-                )
-        case "COUNT":
-            _parse_integer(source, arg.replace(",", ""), 1, COUNT_MAX, f"{name}'s count", line)
-        case "ROOM":
-            if not parse_room_number(arg):
-                raise source.error(
-                    line, f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
-                )
-        case "PAIR":
-            if context.pairs is not None and arg not in context.pairs:
-                hint = suggest_keyword(arg, sorted(context.pairs))
-                raise source.error(line, f"unknown experiment {quote(arg)}; {hint}")
+        case "NODE" if arg != MASTER and not node_number(arg):
+            message = f"{name} takes a node, as in n4, or `{MASTER}`, not {quote(arg)}"
+        case "NODE,NODE" if not all(map(node_number, nodes)) or len(set(nodes)) < len(nodes):
+            message = f"invalid node list {quote(arg)} for `{name}`; use comma-separated names such as n1,n2"
+        case "ROOM" if not parse_room_number(arg):
+            message = f"invalid room name {quote(arg)} for `{name}`; use a name such as room-7"
+        case "SHARE" if parse_loss_percent(arg) < 0:
+            message = f"invalid packet loss {quote(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`"
+        case "KEEP" if arg not in KEEPS:
+            message = f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}"
+        case "TIME" if parse_delay_ms(arg) < 0:
+            maximum = f"{DELAY_MS_MAX // 1_000}s"
+            message = f"invalid delay {quote(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`"
         case _:
-            _check_value_argument(source, name, arg, kind, line)
-
-
-def _check_value_argument(source: DeckSource, name: str, arg: str, kind: str, line: int) -> None:
-    match kind:
-        case "SHARE":
-            if parse_loss_percent(arg) < 0:
-                raise source.error(
-                    line,
-                    f"invalid packet loss {quote(arg)}; use 1% to {LOST_PERCENT_MAX}%. To end the loss, write `{name} {NOTHING}`",
-                )
-        case "KEEP":
-            if arg not in KEEPS:
-                raise source.error(
-                    line, f"{name}: unknown keep mode {quote(arg)}; {suggest_keyword(arg, KEEPS)}"
-                )
-        case "TIME":
-            if parse_delay_ms(arg) < 0:
-                maximum = f"{DELAY_MS_MAX // 1_000}s"
-                raise source.error(
-                    line,
-                    f"invalid delay {quote(arg)} for `{name}`; use a duration such as 300ms (at most {maximum}). To end the delay, write `{NOTHING}`",
-                )
-        case _:
-            pass
+            return
+    raise source.error(line, message)
 
 
 def _parse_wait(context: BlockContext, words: list[str], line: int) -> Wait:

@@ -23,6 +23,12 @@ from talk.deck.vocabulary import (
 _OPTION: Final = re.compile(r"([^\s=]+)=(\S+)")
 BAR_VALUE: Final = re.compile(rf"({NUMBER})(\S*)")
 """The value of a bar in the `bars` diagram: a number and an optional unit."""
+_SUBJECTS: Final = {
+    BEAM: ("BEAM diagram", BEAM_PICTURES),
+    "overlay": ("overlay wave", OVERLAYS),
+    "architecture": ("architecture", STOPS),
+}
+"""For each diagram with a fixed choice of arguments: their name in errors, and the valid values."""
 
 
 def parse_live(
@@ -34,57 +40,32 @@ def parse_live(
     """
     if not words:
         raise source.error(line, f"missing diagram name; {suggest_keyword('', LIVES)}")
-    kind = LIVES.get(words[0])
-    if kind is None:
-        raise source.error(
-            line, f"unknown diagram {quote(words[0])}; {suggest_keyword(words[0], LIVES)}"
-        )
+    kind = LIVES[source.parse_keyword(words[0], LIVES, line, "diagram")]
     subjects = [word for word in words[1:] if "=" not in word]
     options: dict[str, str] = {}
-    for word in words[1:]:
-        if "=" in word:
-            match = _OPTION.fullmatch(word)
-            if match is None:
-                raise source.error(
-                    line, f"an option must have the form key=value, not {quote(word)}"
-                )
-            if match[1] in options:
-                raise source.error(line, f"{match[1]} is given twice")
-            options[match[1]] = match[2]
+    for word in (word for word in words[1:] if "=" in word):
+        match = _OPTION.fullmatch(word)
+        if match is None:
+            raise source.error(line, f"an option must have the form key=value, not {quote(word)}")
+        if match[1] in options:
+            raise source.error(line, f"{match[1]} is given twice")
+        options[match[1]] = match[2]
     place = _parse_placement(source, options.pop("place", kind.place), line)
     subject = _parse_subject(source, kind, subjects, line)
-    if kind.name == "pair" and experiment_names is not None and subject not in experiment_names:
-        raise source.error(
-            line,
-            f"unknown experiment {quote(subject)}; {suggest_keyword(subject, experiment_names)}",
-        )
-    if kind.name == BEAM and subject and subject not in BEAM_PICTURES:
-        hint = suggest_keyword(subject, BEAM_PICTURES)
-        raise source.error(line, f"unknown BEAM diagram {quote(subject)}; {hint}")
-    if kind.name == "overlay" and subject and subject not in OVERLAYS:
-        raise source.error(
-            line, f"unknown overlay wave {quote(subject)}; {suggest_keyword(subject, OVERLAYS)}"
-        )
+    if kind.name == "pair" and experiment_names is not None:
+        source.parse_keyword(subject, experiment_names, line, "experiment")
+    if subject and kind.name in _SUBJECTS:
+        label, known = _SUBJECTS[kind.name]
+        source.parse_keyword(subject, known, line, label)
     if kind.name == "phone" and subject not in ("", AUDIT):
         raise source.error(
             line, f"unexpected argument {quote(subject)}; write `phone` or `phone {AUDIT}`"
         )
-    live = Diagram(kind.name, subject, options, place, line)
-    _check_diagram_options(source, live, line)
-    return live
-
-
-def _check_diagram_options(source: DeckSource, diagram: Diagram, line: int) -> None:
-    if diagram.kind == "architecture" and diagram.subject and diagram.subject not in STOPS:
-        raise source.error(
-            line,
-            f"unknown architecture {quote(diagram.subject)}; {suggest_keyword(diagram.subject, STOPS)}",
-        )
-    if diagram.kind == "bars":
-        _check_bar_chart_options(source, diagram.options, line)
-    elif (companion := diagram.options.get("with")) is not None and companion not in COMPANIONS:
-        hint = suggest_keyword(companion, COMPANIONS)
-        raise source.error(line, f"unknown `with` diagram {quote(companion)}; {hint}")
+    if kind.name == "bars":
+        _check_bar_chart_options(source, options, line)
+    elif "with" in options:
+        source.parse_keyword(options["with"], COMPANIONS, line, "`with` diagram")
+    return Diagram(kind.name, subject, options, place, line)
 
 
 def _check_bar_chart_options(source: DeckSource, options: dict[str, str], line: int) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from difflib import get_close_matches
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeVar
 
 from talk.deck.limits import replace_control_chars
 from talk.deck.model import DeckError, DeckWarning
@@ -29,6 +29,7 @@ _QUOTED_CHARS_MAX: Final = 60
 """Maximum number of characters of deck text that an error message quotes."""
 _LISTED_MAX: Final = 40
 """Maximum number of valid keywords that an error message lists."""
+_Keyword = TypeVar("_Keyword", bound=str)
 
 
 class DeckToken(NamedTuple):
@@ -82,6 +83,15 @@ class DeckSource:
             )
         return [word.text for word in tokens]
 
+    def parse_keyword(
+        self, word: str, known: Collection[_Keyword], line: int, label: str
+    ) -> _Keyword:
+        """Return `word` if it is in `known`. Otherwise, raise `DeckError` with a suggestion."""
+        for keyword in known:
+            if keyword == word:
+                return keyword
+        raise self.error(line, f"unknown {label} {quote(word)}; {suggest_keyword(word, known)}")
+
     def parse_duration_us(self, text: str, line: int, label: str) -> int:
         """Parse a duration such as `3s`, `250ms` or `1.5min` into microseconds. `label` names the
         value in errors.
@@ -93,9 +103,7 @@ class DeckSource:
                 line, f"invalid duration {quote(text)}: {label} needs a unit, as in {hint}"
             )
         us = parse_number(match[1]) * US[match[2]]
-        if (
-            us > _DURATION_MAX_S * US["s"]
-        ):  # This also catches a number that overflowed to infinity.
+        if us > _DURATION_MAX_S * US["s"]:  # This also catches an overflow to infinity.
             raise self.error(line, f"{label} is longer than a day: {quote(text)}")
         return round(us)
 
