@@ -114,13 +114,10 @@ class AnimationPlayer:
         repaint.
         """
         elapsed_s, self._updated_s = now_s - self._updated_s, now_s
-        not_ready = (
-            diagram is not None
-            and diagram.kind == KIND
-            and diagram.subject != MESH
-            and not self.film
+        not_ready = diagram is not None and (
+            (diagram.kind == KIND and diagram.subject != MESH and not self.film)
+            or (diagram.kind == FLOOD and not self.flood)
         )
-        not_ready |= diagram is not None and diagram.kind == FLOOD and not self.flood
         if diagram is None or diagram.kind not in ANIMATED_KINDS or not_ready:
             self._current = None
         elif diagram != self._current:

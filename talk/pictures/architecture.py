@@ -25,6 +25,7 @@ from tui.draw.ring_band import Arc, Segment
 from tui.glyphs import SETS
 from tui.scene import Scene
 
+DiagramCaption = str
 STRIP: Final = {
     "single": "one node",
     "master": "master",
@@ -44,7 +45,7 @@ _CLIENTS, _NODE, _MASTER = "accent", "node.bg", "crown"
 
 
 class _GridPainter:
-    """A painter for tiles and arrows on a grid of three rows."""
+    """A painter for tiles and arrows on a grid of three rows and three columns."""
 
     def __init__(self, frame: Frame, scene: Scene, box: Box, dead_node: str) -> None:
         self.frame, self.scene, self.box, self.down = frame, scene, box, dead_node
@@ -52,9 +53,9 @@ class _GridPainter:
         self.pitch = max(self.tile_rows, min(self.tile_rows + 2, box.height // 3))
         self.top = box.y + (box.height - 2 * self.pitch - self.tile_rows) // 2
 
-    def cell_box(self, column: int, columns: int, row: int) -> Box:
-        width = min(20, (self.box.width - 4 * (columns - 1)) // columns, self.box.width // 5)
-        step = (self.box.width - width) // (columns - 1)
+    def cell_box(self, column: int, row: int) -> Box:
+        width = min(20, self.box.width // 5)
+        step = (self.box.width - width) // 2
         return Box(self.box.x + column * step, self.top + row * self.pitch, width, self.tile_rows)
 
     def draw_tile(self, box: Box, name: str, role: str = "", fill: str = _NODE) -> Box:
@@ -101,10 +102,10 @@ def _junction_char(up: bool, down: bool, left: bool, right: bool) -> str:
     return " ───│╭╮┬│╰╯┴│├┤┼"[8 * up + 4 * down + 2 * left + right]
 
 
-def _paint_single_node(grid: _GridPainter) -> str:
-    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
-    supervisor = grid.cell_box(1, 3, 1)
-    rooms = [grid.cell_box(2, 3, row) for row in range(3)]
+def _paint_single_node(grid: _GridPainter) -> DiagramCaption:
+    clients = grid.draw_tile(grid.cell_box(0, 1), "clients", fill=_CLIENTS)
+    supervisor = grid.cell_box(1, 1)
+    rooms = [grid.cell_box(2, row) for row in range(3)]
     rooms = [room._replace(x=room.x - 3) for room in rooms]
     top, bottom = max(grid.box.y, rooms[0].y - 1), min(grid.box.bottom, rooms[2].bottom + 1)
     machine = Box(supervisor.x - 3, top, rooms[0].right + 6 - supervisor.x, bottom - top)
@@ -117,7 +118,10 @@ def _paint_single_node(grid: _GridPainter) -> str:
     for number, room in enumerate(rooms, 1):
         grid.draw_tile(room, f"room {number}", fill=fill)
     grid.draw_arrows(
-        clients, [machine._replace(y=clients.y, height=clients.height)], "", _arrow_style(is_down)
+        clients,
+        [machine._replace(y=clients.y, height=clients.height)],
+        "",
+        "bad" if is_down else "accent",
     )
     grid.draw_arrows(supervisor, rooms, "restarts", "faint" if is_down else "gossip")
     if is_down:
@@ -125,33 +129,25 @@ def _paint_single_node(grid: _GridPainter) -> str:
     return "One process per room. A supervisor restarts a room that crashes."
 
 
-def _arrow_style(is_broken: bool) -> str:
-    return "bad" if is_broken else "accent"
-
-
-def _paint_master(grid: _GridPainter) -> str:
+def _paint_master(grid: _GridPainter) -> DiagramCaption:
     is_down = grid.down == "n1"
-    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
-    master = grid.draw_tile(grid.cell_box(1, 3, 1), "n1", "master", _MASTER)
-    workers = [
-        grid.draw_tile(grid.cell_box(2, 3, row), f"n{row + 2}", "worker") for row in range(3)
-    ]
-    grid.draw_arrows(clients, [master], "answers", _arrow_style(is_down))
+    clients = grid.draw_tile(grid.cell_box(0, 1), "clients", fill=_CLIENTS)
+    master = grid.draw_tile(grid.cell_box(1, 1), "n1", "master", _MASTER)
+    workers = [grid.draw_tile(grid.cell_box(2, row), f"n{row + 2}", "worker") for row in range(3)]
+    grid.draw_arrows(clients, [master], "answers", "bad" if is_down else "accent")
     grid.draw_arrows(master, workers, "routes", "thread" if is_down else "accent")
     if is_down:
         return "The master is a single point of failure."
     return "Every request goes through the master."
 
 
-def _paint_standby(grid: _GridPainter) -> str:
+def _paint_standby(grid: _GridPainter) -> DiagramCaption:
     has_failed_over = grid.down == "n1"
-    clients = grid.draw_tile(grid.cell_box(0, 3, 1), "clients", fill=_CLIENTS)
-    master = grid.draw_tile(grid.cell_box(1, 3, 0), "n1", "master", _MASTER)
+    clients = grid.draw_tile(grid.cell_box(0, 1), "clients", fill=_CLIENTS)
+    master = grid.draw_tile(grid.cell_box(1, 0), "n1", "master", _MASTER)
     role, fill = ("master", _MASTER) if has_failed_over else ("standby", "done.bg")
-    standby = grid.draw_tile(grid.cell_box(1, 3, 2), "n2", role, fill)
-    workers = [
-        grid.draw_tile(grid.cell_box(2, 3, row), f"n{row + 3}", "worker") for row in range(3)
-    ]
+    standby = grid.draw_tile(grid.cell_box(1, 2), "n2", role, fill)
+    workers = [grid.draw_tile(grid.cell_box(2, row), f"n{row + 3}", "worker") for row in range(3)]
     active = standby if has_failed_over else master
     grid.draw_arrows(clients, [active], "answers")
     grid.draw_arrows(active, workers, "routes")
@@ -166,13 +162,13 @@ def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:
     """Draw a network split of two against three nodes, with clients on both sides."""
     half = (grid.box.width - 6) // 2
     wall = grid.box.x + grid.box.width // 2
-    for y in range(grid.top, grid.cell_box(0, 2, 2).bottom):
+    for y in range(grid.top, grid.cell_box(0, 2).bottom):
         grid.frame.text(wall - 1, y, "##" if grid.scene.glyphs == "ascii" else "▐▌", "bad")
     width = min(20, (half - 2) // 2)
     for left, names in ((grid.box.x, ("n1", "n2")), (wall + 3, ("n3", "n4", "n5"))):
         rejects = by_majority and len(names) == 2
         columns = (left + half // 2 - width - 1, left + half // 2 + 1)
-        cells = [grid.cell_box(0, 2, row)._replace(width=width) for row in range(3)]
+        cells = [grid.cell_box(0, row)._replace(width=width) for row in range(3)]
         clients = grid.draw_tile(cells[0]._replace(x=columns[0]), "clients", fill=_CLIENTS)
         role = "no quorum" if rejects else "master"
         fill = "done.bg" if rejects else _MASTER
@@ -187,18 +183,18 @@ def _paint_network_split(grid: _GridPainter, *, by_majority: bool) -> None:
             grid.frame.text(clients.x + width // 2, leader.y - 1, "▼", "accent")
 
 
-def _paint_split_brain(grid: _GridPainter) -> str:
+def _paint_split_brain(grid: _GridPainter) -> DiagramCaption:
     _paint_network_split(grid, by_majority=False)
     return "Split brain: in a netsplit, both masters acknowledge writes."
 
 
-def _paint_quorum(grid: _GridPainter) -> str:
-    player = grid.draw_tile(grid.cell_box(0, 3, 1), "player", fill=_CLIENTS)
-    room = grid.draw_tile(grid.cell_box(1, 3, 1), "room")
+def _paint_quorum(grid: _GridPainter) -> DiagramCaption:
+    player = grid.draw_tile(grid.cell_box(0, 1), "player", fill=_CLIENTS)
+    room = grid.draw_tile(grid.cell_box(1, 1), "room")
     signs = SETS[grid.scene.glyphs]
     states = [(f"{signs.yes} stored", "good")] * 2 + [("no reply", "done.bg")]
     replicas = [
-        grid.draw_tile(grid.cell_box(2, 3, row), f"replica {row + 1}", text, fill)
+        grid.draw_tile(grid.cell_box(2, row), f"replica {row + 1}", text, fill)
         for row, (text, fill) in enumerate(states)
     ]
     grid.draw_arrows(player, [room], "answer B")
@@ -208,7 +204,7 @@ def _paint_quorum(grid: _GridPainter) -> str:
     return "Send the write to three replicas, and acknowledge it after two."
 
 
-def _paint_majority(grid: _GridPainter) -> str:
+def _paint_majority(grid: _GridPainter) -> DiagramCaption:
     _paint_network_split(grid, by_majority=True)
     return "Only the side with a majority (a quorum) acknowledges writes."
 
@@ -232,7 +228,7 @@ def _paint_notes(grid: _GridPainter, notes: Sequence[tuple[str, str]]) -> Box:
     return Box(left, box.y, width, box.height)
 
 
-def _paint_ring(grid: _GridPainter) -> str:
+def _paint_ring(grid: _GridPainter) -> DiagramCaption:
     notes = (
         ("Gossip", "spreads the member list"),
         ("Hashing", "maps each key to 3 replicas"),
@@ -261,7 +257,7 @@ def _paint_ring(grid: _GridPainter) -> str:
     return "No master: any node can take any request."
 
 
-def _paint_partial_views(grid: _GridPainter) -> str:
+def _paint_partial_views(grid: _GridPainter) -> DiagramCaption:
     notes = (
         ("Active view", "a few open connections"),
         ("Passive view", "spare peers, to replace a link"),
@@ -287,7 +283,7 @@ def _paint_partial_views(grid: _GridPainter) -> str:
     return "No full mesh: each node connects to only a few others."
 
 
-_PAINTERS: Final[dict[str, Callable[[_GridPainter], str]]] = {
+_PAINTERS: Final[dict[str, Callable[[_GridPainter], DiagramCaption]]] = {
     "single": _paint_single_node,
     "master": _paint_master,
     "standby": _paint_standby,

@@ -84,12 +84,7 @@ def render_large_text(text: str, width: int, height: int) -> list[str] | None:
     ):
         lines = _wrap_balanced(words, width // columns)
         if lines is not None and len(lines) * (rows + 1) - 1 <= max_rows:
-            drawn = [draw(_text_bitmap(line)) for line in lines]
-            return [
-                row
-                for index, line_rows in enumerate(drawn)
-                for row in (["", *line_rows] if index else line_rows)
-            ]
+            return [row for line in lines for row in ("", *draw(_text_bitmap(line)))][1:]
     return None
 
 
@@ -97,15 +92,12 @@ def _wrap_balanced(words: list[str], width_px: int) -> list[str] | None:
     """Wrap words into the fewest lines, with balanced lengths. Return None if a single word is too
     wide.
     """
-    if any(_pixel_width(word) > width_px for word in words):
+    widest = max(map(_pixel_width, words))
+    if widest > width_px:
         return None
     count = len(_wrap_greedy(words, width_px))
-    narrow = next(p for p in range(1, width_px + 1) if _fits(words, p, count))
-    return _wrap_greedy(words, narrow)
-
-
-def _fits(words: list[str], width_px: int, count: int) -> bool:
-    return max(map(_pixel_width, words)) <= width_px and len(_wrap_greedy(words, width_px)) <= count
+    layouts = (_wrap_greedy(words, narrower) for narrower in range(widest, width_px + 1))
+    return next(lines for lines in layouts if len(lines) <= count)
 
 
 def _wrap_greedy(words: list[str], width_px: int) -> list[str]:

@@ -92,12 +92,7 @@ class SvgCanvas:
         """
         text = self._encoded_updates.get(version)
         if text is None:
-            rows = {
-                y: self._rows[y]
-                for y, row_version in enumerate(self._row_versions)
-                if row_version > version
-            }
-            latest = self._latest
-            update = replace(latest, rows=rows)
+            rows = {y: row for y, row in enumerate(self._rows) if self._row_versions[y] > version}
+            update = replace(self._latest, rows=rows)
             text = self._encoded_updates[version] = _encoder.encode(update).decode()
         return text

@@ -7,9 +7,11 @@ from typing import Final
 
 from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import Box, fit
+from tui.glyphs import GlyphSet, ascii_only
 from tui.scene import Scene
-from tui.view.text_width import text_width
+from tui.view.text_width import one_char_per_cell, text_width
 
+TextAndStyle = tuple[str, str]
 FILLS: Final = {"alive": "node.bg", "suspect": "warn", "joining": "joining", "dead": "bad"}
 """The background of a node's tile, by the colour role of the node's state."""
 _DARK_FILLS: Final = frozenset({"node.bg", "done.bg", "bar.bg", "track"})
@@ -18,6 +20,13 @@ _DARK_FILLS: Final = frozenset({"node.bg", "done.bg", "bar.bg", "track"})
 def has_half_blocks(scene: Scene) -> bool:
     """Return whether the edges of a tile can be drawn with half blocks."""
     return scene.colour and scene.glyphs != "ascii"
+
+
+def restrict_to_glyph_set(frame: Frame, glyphs: GlyphSet) -> Frame:
+    """Replace a frame's non-ASCII characters in place if `glyphs` is ASCII. Return the frame."""
+    for chars in frame.chars if glyphs == "ascii" else ():
+        chars[:] = ascii_only(one_char_per_cell(chars))
+    return frame
 
 
 def paint_centred(
