@@ -15,7 +15,7 @@ from typing import Final
 from msgspec import Struct
 
 from cluster.config import MS, SECOND
-from talk.deck.model import Deck, DeckClaim, Slide
+from talk.deck.model import Deck, Slide
 from talk.stage.backend import TalkBackend
 from talk.stage.claims import ClaimResult
 from talk.stage.director import CueRun
@@ -98,10 +98,8 @@ def experiments_with_claims(deck: Deck, only_slide: int | None = None) -> list[s
 
     If `only_slide` is given, consider only the slide at that index.
     """
-    names: dict[str, None] = {}
-    for slide in deck.slides if only_slide is None else (deck.slides[only_slide],):
-        names.update(dict.fromkeys(claim.pair for claim in slide.claims if claim.pair))
-    return list(names)
+    slides = deck.slides if only_slide is None else (deck.slides[only_slide],)
+    return list(dict.fromkeys(c.pair for slide in slides for c in slide.claims if c.pair))
 
 
 async def check(
@@ -137,11 +135,9 @@ async def check(
             before = len(performance.shown)
             performance.finish()
             shown = performance.shown[before:]
-            judgements = _add_unplayed_claims(
-                deck.slides[index], shown[-1].results if shown else ()
-            )
+            results = _add_unplayed_claims(deck.slides[index], shown[-1].results if shown else ())
             stuck = f"no cluster: {director.prepare_error}" if director.prepare_error else stuck
-            report = SlideReport(deck.slides[index], judgements, runs, duration_us, stuck)
+            report = SlideReport(deck.slides[index], results, runs, duration_us, stuck)
             reports.append(report)
             on_slide(report)
     finally:
@@ -161,11 +157,8 @@ def _add_unplayed_claims(slide: Slide, results: tuple[ClaimResult, ...]) -> tupl
     """
     seen = {j.claim.pair for j in results}
     missing = [c for c in slide.claims if c.pair and c.pair not in seen]
-    return (*results, *(_unmeasured_claim_result(claim) for claim in missing))
-
-
-def _unmeasured_claim_result(claim: DeckClaim) -> ClaimResult:
-    return ClaimResult(claim, "unknown", f"the experiment {claim.pair} did not run")
+    unknown = (ClaimResult(c, "unknown", f"the experiment {c.pair} did not run") for c in missing)
+    return (*results, *unknown)
 
 
 async def _run_slide(performance: Performance, on_step: Callable[[Performance], None]) -> str:

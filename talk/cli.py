@@ -63,7 +63,7 @@ def open_presenter_view(args: argparse.Namespace) -> int:
     from talk.presenter.terminal.connection import connection_from_url
 
     try:
-        line = connection_from_url(args.notes)
+        connection = connection_from_url(args.notes)
     except NotesError as error:
         raise CommandError(str(error), EXIT_USAGE) from None
     if not sys.stdout.isatty():
@@ -72,7 +72,7 @@ def open_presenter_view(args: argparse.Namespace) -> int:
             "the URL in a browser.",
             EXIT_USAGE,
         )
-    app = PresenterApp(line, appearance_from_args(args))
+    app = PresenterApp(connection, appearance_from_args(args))
     code = app.run()
     if app.exit_reason:
         raise CommandError(app.exit_reason, EXIT_UNREACHABLE)
@@ -448,18 +448,13 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
 
     only = None if args.slide is None else _first_slide_index(deck, args)
     workers = PairWorkers(args.seed)
-    if args.recorded is None:
-        workers.prefetch_results(experiments_with_claims(deck, only))
     backend_name = "real processes" if args.real else "simulated nodes"
     if args.recorded is not None:
-        backend, backend_name = (
-            cli_files.open_recorded_backend(deck, args.recorded, real_time=False),
-            str(args.recorded),
-        )
+        backend = cli_files.open_recorded_backend(deck, args.recorded, real_time=False)
+        backend_name = str(args.recorded)
     else:
-        backend = (
-            LiveBackend(args.seed, workers) if args.real else SimulatedBackend(args.seed, workers)
-        )
+        workers.prefetch_results(experiments_with_claims(deck, only))
+        backend = (LiveBackend if args.real else SimulatedBackend)(args.seed, workers)
 
     def on_slide(slide: SlideReport) -> None:
         show([reporting.slide_summary_line(slide)])
@@ -487,8 +482,8 @@ async def _run_deck_check(deck: Deck, args: argparse.Namespace) -> int:
             await export.stop()
     for line in reporting.failure_lines(report, _rerun_command(args)):
         show([line])
-    for complaint in cli_files.lint_warnings(deck):
-        show([str(complaint)])
+    for warning in cli_files.lint_warnings(deck):
+        show([str(warning)])
     show([reporting.summary_line(report)])
     # The bundled deck's notes are public, and readers who missed the talk need them.
     export.save(report, seed=args.seed, with_notes=args.with_notes or args.deck is None)

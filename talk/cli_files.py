@@ -46,7 +46,7 @@ def check_output_paths(args: argparse.Namespace, deck: Deck) -> None:
         "--export": args.export,
         "--rehearse": args.rehearse,
     }
-    taken = {os.path.realpath(file): f"the deck file {file}" for file in _source_files(deck)}
+    taken = {os.path.realpath(file): f"the deck file {file}" for file in (deck.path, *deck.files)}
     if args.recorded is not None:
         taken[os.path.realpath(args.recorded)] = "the recording given with --from"
     for option, path in outputs.items():
@@ -76,10 +76,6 @@ def _check_export_format(path: Path) -> None:
             "Print > Save as PDF.",
             EXIT_USAGE,
         )
-
-
-def _source_files(deck: Deck) -> list[str]:
-    return [deck.path, *deck.files]
 
 
 def _check_can_create_file(path: Path) -> None:
@@ -183,7 +179,7 @@ def lint(path: Path) -> int:
         raise CommandError("\n".join(map(str, errors)), EXIT_INVALID_DECK)
     deck = open_deck(str(path), measures=known, experiment_names=pairs)
     warnings = lint_warnings(deck)
-    lines = [str(complaint) for complaint in warnings] or [f"{deck.path}: no problems found"]
+    lines = [str(warning) for warning in warnings] or [f"{deck.path}: no problems found"]
     show([*lines, *filter(None, [speaking_time_summary(deck)])])
     return EXIT_FAILURE if warnings else EXIT_OK
 
@@ -264,12 +260,9 @@ def saved_experiment_results(deck: Deck) -> list[PairRecord]:
 
     if not deck.fallback:
         return []
+    path = experiment_results_path(Path(deck.path).parent / deck.fallback)
     try:
-        return list(
-            load_experiment_results(
-                experiment_results_path(Path(deck.path).parent / deck.fallback)
-            ).values()
-        )
+        return list(load_experiment_results(path).values())
     except TalkBackendError:
         return []  # The error is reported when the recording is opened.
 

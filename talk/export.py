@@ -33,7 +33,7 @@ from talk.pictures.appendix import QUIZ_ANIMATION_US as QUIZ_US
 from talk.pictures.appendix import SLOW_MOTION_FACTOR
 from talk.pictures.overlay import DRAWN_US, PAUSE_US, length_us
 from talk.report import summary_line
-from talk.stage.claims import ClaimResult, format_condition, format_measurement, mark_of
+from talk.stage.claims import format_condition, format_measurement, mark_of
 from talk.stage.painting import StageScene, paint
 from talk.stage.performance import Performance
 from tui.cli.output import say
@@ -151,8 +151,8 @@ def _diagram_only_scene(stage: StageScene) -> StageScene:
     draws_claims = stage.live is not None and stage.live.kind == "bars"
     claims = stage.slide.claims if draws_claims else ()
     slide = replace(stage.slide, title="", subtitle="", blocks=(), claims=claims)
-    judgements = stage.results if draws_claims else ()
-    return replace(stage, slide=slide, caption="", results=judgements, next_title="")
+    results = stage.results if draws_claims else ()
+    return replace(stage, slide=slide, caption="", results=results, next_title="")
 
 
 def _collapse_blank_rows(frames: Sequence[Frame]) -> list[Frame]:
@@ -327,16 +327,11 @@ def _figure_html(shot: Shot) -> str:
     return f'<figure{kind}><div class="scroll">{"".join(shot.frames)}</div>{caption}</figure>\n'
 
 
-def _css_class(result: ClaimResult) -> str:
-    expected = result.claim.predicted and result.state == "held"
-    return "predicted" if expected else result.state
-
-
 def _claims_html(report: SlideReport) -> str:
     if not report.results:
         return ""
     rows = [
-        f'<tr class="{_css_class(j)}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
+        f'<tr class="{"predicted" if j.is_predicted_failure else j.state}"><td title="{STATES[j.state]}">{mark_of(j)}</td>'
         f"<td>{escape(j.text)}</td><td>{escape(format_measurement(j))}</td><td>{escape(format_condition(j))}</td></tr>"
         for j in report.results
     ]

@@ -64,13 +64,9 @@ def render_notebook(report: DeckReport, *, seed: int, with_notes: bool = False) 
 
 def _find_mix_project(blocks: Iterable[Block]) -> Path | None:
     """Return the directory of the Mix project that contains the first Elixir excerpt, or None."""
-    excerpt_files = (
-        Path(block.file) for block in blocks if block.file and block.language in ELIXIR
-    )
-    projects = (
-        folder for file in excerpt_files for folder in file.parents if (folder / "mix.exs").exists()
-    )
-    return next(projects, None)
+    files = (Path(block.file) for block in blocks if block.file and block.language in ELIXIR)
+    folders = (folder for file in files for folder in file.parents)
+    return next((folder for folder in folders if (folder / "mix.exs").exists()), None)
 
 
 def _elixir_modules_source(project: Path) -> str:
@@ -89,8 +85,7 @@ def _example_script_path(block: Block) -> Path:
     The notebook shows this script as a runnable cell below the excerpt.
     """
     file = Path(block.file)
-    project = next((folder for folder in file.parents if (folder / "mix.exs").exists()), file)
-    return project / "try" / f"{file.stem}.exs"
+    return (_find_mix_project([block]) or file) / "try" / f"{file.stem}.exs"
 
 
 def _code_cell(code: str) -> str:

@@ -197,9 +197,9 @@ class Rehearsal:
     def left(self, outcome: SlideOutcome) -> None:
         name = self._slide_names[outcome.slide_index]
         self._slides[name] = self._slides.get(name, 0.0) + self._clock() - self._slide_started_s
-        for judgement in outcome.results:
-            if judgement.state == "held" and judgement.claim.when == "within":
-                self._claims[judgement.text] = (judgement.at - judgement.since) / 1e6
+        for result in outcome.results:
+            if result.state == "held" and result.claim.when == "within":
+                self._claims[result.text] = (result.at - result.since) / 1e6
         self._write_marker(LEFT, outcome.left)
 
     def _write_marker(self, label: str, now: int) -> None:

@@ -31,13 +31,10 @@ _ADVICE: Final = re.compile(r"(Don['’]t|Do not)\b|Do\b")
 def slide_text_html(slide: Slide) -> str:
     """Return the text of a slide as HTML, without its footnotes."""
     blocks = [block for block in slide.blocks if not block.footnote]
-    parts: list[str] = []
-    for in_columns, group in groupby(blocks, lambda block: block.column > 0):
-        run = list(group)
-        parts.append(
-            _columns_html(run, slide.number) if in_columns else _blocks_html(run, slide.number)
-        )
-    return "".join(parts)
+    return "".join(
+        (_columns_html if in_columns else _blocks_html)(list(group), slide.number)
+        for in_columns, group in groupby(blocks, lambda block: block.column > 0)
+    )
 
 
 def footnotes_html(slide: Slide) -> str:

@@ -199,7 +199,8 @@ class TutorialApp(MasterlessApp):
         if state.phase != "running":
             self.keys.quorums = self.session.backend.quorums
         if state.step.is_challenge and state.showing_result:
-            self._announce_success()
+            # Return to the card, because the reader may have solved the challenge on another tab.
+            self.state.selection = replace(self.state.selection, screen="home", help=False)
         if is_guided and state.step.action is not None:
             self._select_message(state.step.action)
         node = control_for_action(state.step.action).node if is_guided else ""
@@ -207,15 +208,9 @@ class TutorialApp(MasterlessApp):
             self.state.selection, selected=NodeId(node) if node else None
         )
         view = displayed_diagram(state)
-        if (
-            view is not None
-            and view.options.get("key", self.keys.followed_key) != self.keys.followed_key
-        ):
-            self.keys.track_key(view.options["key"])
-
-    def _announce_success(self) -> None:
-        """Return to the card, because the reader may have solved the challenge on another tab."""
-        self.state.selection = replace(self.state.selection, screen="home", help=False)
+        key = view.options.get("key") if view is not None else None
+        if key is not None and key != self.keys.followed_key:
+            self.keys.track_key(key)
 
     def _select_message(self, action: Act) -> None:
         """Select the waiting message that a step's action is about."""
@@ -290,9 +285,7 @@ class TutorialApp(MasterlessApp):
 
     def _can_resume(self) -> bool:
         state = self.session.state if self.session is not None else None
-        if state is None or state.is_complete:
-            return False
-        return state.lesson is self.menu.lesson
+        return state is not None and not state.is_complete and state.lesson is self.menu.lesson
 
     def on_frame_view_chosen(self, message: FrameView.Chosen) -> None:
         target = message.hit.target

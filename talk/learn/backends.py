@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.config import MS, ProfileName
 from cluster.lab.lab_facts import LabError
-from cluster.sim.interactive.commands import UserAction
+from cluster.sim.interactive.commands import ManualFault, UserAction
 from cluster.sim.interactive.manual_requests import ReplicaQuery, stored_versions
 from cluster.sim.interactive.session import WatchedWorld
 from cluster.values.faults import FaultOrder
@@ -91,10 +91,13 @@ class SimulatedLessonBackend(SimulatedBackend):
         return self._watched.stepper.state() if self._watched is not None else None
 
     async def step(self, command: StepCommand) -> str:
+        return self._apply_user_action(command)
+
+    def _apply_user_action(self, action: UserAction) -> str:
         if self._watched is None:
             raise LabError(NO_CLUSTER)
         try:
-            return self._act(self._watched, command)
+            return self._act(self._watched, action)
         except TalkBackendError as error:
             raise LabError(str(error)) from None
 
@@ -139,12 +142,7 @@ class SimulatedLessonBackend(SimulatedBackend):
             self.operations.append(self._sent[result.number])
 
     async def inject(self, fault: FaultOrder, *nodes: NodeId) -> str:
-        if self._watched is None:
-            raise LabError(NO_CLUSTER)
-        try:
-            return self._inject_fault(self._watched, fault, ",".join(nodes))
-        except TalkBackendError as error:
-            raise LabError(str(error)) from None
+        return self._apply_user_action(ManualFault(fault, ",".join(nodes)))
 
     async def copies(self, key: str) -> tuple[KeyCopy, ...]:
         if (watched := self._watched) is None:

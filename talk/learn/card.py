@@ -21,6 +21,7 @@ from tui.draw.panel import Box, first_fitting, fit, paint_badge, paint_panel
 from tui.screens.panels.wrapping import wrap
 from tui.view.text_width import text_width
 
+PageCount = int
 ANSWER_TARGET: Final = "answer:"
 """Prefix of the click target of an answer, which ends with the answer's number."""
 _WORD: Final = re.compile(r"\s+|\S+")
@@ -102,7 +103,7 @@ def paint_card(
     activity: str,
     typed_text: str = "",
     selected: NodeId | None = None,
-) -> int:
+) -> PageCount:
     """Draw one page of the card, and return the number of pages."""
     card = Frame(box.width, box.height)
     lesson, total = state.lesson, len(state.lesson.steps)

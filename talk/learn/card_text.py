@@ -10,9 +10,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.values.members import NodeId
+from talk.deck.markdown import join_lines
 from talk.deck.model import Block, Run, line_text
 from talk.learn.controls import control_for_action
-from talk.learn.lesson import LessonStep, join_paragraph_lines, manual_page_name
+from talk.learn.lesson import LessonStep, manual_page_name
 from talk.learn.state import LessonState, StepOutcome
 from talk.pictures.code import highlight_syntax
 from talk.stage.claims import ClaimResult, format_short_value
@@ -35,6 +36,7 @@ class Paragraph(NamedTuple):
     """The number of the answer that the paragraph offers, or 0."""
 
 
+KeyAndInstruction = tuple[str, str]
 Section = list[Paragraph]
 """Paragraphs that have no blank line between them, and stay on one page if they can."""
 
@@ -79,7 +81,7 @@ def _challenge_sections(state: LessonState) -> list[Section]:
     return [*_block_sections([step.hints[state.hint - 1]] if state.hint else blocks), goals]
 
 
-def _challenge_prompt(state: LessonState) -> tuple[str, str]:
+def _challenge_prompt(state: LessonState) -> KeyAndInstruction:
     count = len(state.step.hints)
     if state.has_broken_rule:
         return "enter", "You broke a rule. Start again on a new cluster."
@@ -90,7 +92,7 @@ def _challenge_prompt(state: LessonState) -> tuple[str, str]:
 
 def next_key_prompt(
     state: LessonState, activity: str, typed_text: str = "", selected: NodeId | None = None
-) -> tuple[str, str]:
+) -> KeyAndInstruction:
     """Return the key that the reader should press next, and what the key does.
 
     `typed_text` is the text on the dashboard's command line, and `selected` is the selected node.
@@ -115,7 +117,7 @@ def next_key_prompt(
             return "enter", "Finish this lesson."
 
 
-def _action_prompt(step: LessonStep, typed_text: str, selected: NodeId | None) -> tuple[str, str]:
+def _action_prompt(step: LessonStep, typed_text: str, selected: NodeId | None) -> KeyAndInstruction:
     control = control_for_action(step.action)
     if control.command and typed_text.strip() == control.command:
         return "enter", f"Run the command :{control.command}"
@@ -207,7 +209,7 @@ def _block_paragraphs(block: Block) -> Section:
         return [Paragraph(list(line), ("│ ", "border")) for line in lines]
     if block.rows:
         return [Paragraph([(" │ ".join(row), "")]) for row in block.rows]
-    text = _to_styled_text(join_paragraph_lines(block))
+    text = _to_styled_text(join_lines(block.lines))
     for url in block.links:
         page = manual_page_name(url)
         text.append((f" ({PROGRAM} help {page})" if page else f" ({url})", "muted"))

@@ -59,7 +59,7 @@ def report_lines(state: LessonState) -> list[str]:
             continue
         lines.append(f"  Step {index + 1}: {lesson.steps[index].title}")
         lines += [f"      {describe_operation(operation)}" for operation in outcome.operations]
-        lines += [f"    {format_claim(judgement)}" for judgement in outcome.results]
+        lines += [f"    {format_claim(result)}" for result in outcome.results]
         if outcome.error:
             lines.append(f"    ✕ {outcome.error}")
     return lines

@@ -131,9 +131,8 @@ def _question_html(step: LessonStep, name: str) -> str:
     if not step.has_result:
         return question
     label, act = step.instruction or "Check your answer", step.action
-    if (
-        act is not None and act.verb == "write" and not step.is_challenge
-    ):  # The terminal's instruction is about typing.
+    # The terminal's instruction for a write is about typing.
+    if act is not None and act.verb == "write" and not step.is_challenge:
         label = "Write {} = {} through {}.".format(*act.args)
     return f'{question}<button type="button" class="act">{escape(label)}</button>\n'
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.values.members import NodeId
+from talk.pictures.tiles import TextAndStyle
 from tui.draw.frame import Frame
 from tui.draw.panel import Box, fit, paint_panel
 from tui.glyphs import SETS
@@ -34,13 +34,8 @@ def paint_key_panel(
     _, partition, replicas = locate_key(key, common_ring(view.nodes, scene.now))
     masterless, masters = architecture_of(view) == "masterless", leaders(view, scene.now)
     status = (f"partition {partition}",) if key and masterless and partition >= 0 else ()
-    inner = paint_panel(
-        frame,
-        box,
-        f"Who stores {key}?" if key else "Nodes",
-        tab="key" if key else None,
-        status=status,
-    )
+    title = f"Who stores {key}?" if key else "Nodes"
+    inner = paint_panel(frame, box, title, tab="key" if key else None, status=status)
     by_node = {copy.node: copy for copy in copies}
     for y, name in zip(range(inner.y, inner.bottom), view.nodes, strict=False):
         state, copy = node_state(view, name, scene.now), by_node.get(name, KeyCopy(name, 0))
@@ -52,25 +47,20 @@ def paint_key_panel(
         if not key:
             frame.text(inner.x + 6, y, view.nodes[name].process, "muted")
             continue
-        role = (
-            _replica_role_and_colour(copy, replicas)
-            if masterless
-            else ("master" * (name in masters), "crown")
-        )
         if versions:
             role = fit(format_context(copy.held.context), 9) if copy.held else "", "accent"
+        elif not masterless:
+            role = "master" * (name in masters), "crown"
+        elif name in replicas:
+            role = "◆ replica", "accent"
+        else:
+            role = ("◇ hint", "warn") if copy.held is not None and copy.held.siblings else ("", "")
         frame.text(inner.x + 6, y, *role)
         text, colour = _value_text_and_style(copy, copies)
         frame.text(inner.x + 16, y, fit(text, inner.width - 16), colour)
 
 
-def _replica_role_and_colour(copy: KeyCopy, replicas: tuple[NodeId, ...]) -> tuple[str, str]:
-    if copy.node in replicas:
-        return "◆ replica", "accent"
-    return ("◇ hint", "warn") if copy.held is not None and copy.held.siblings else ("", "")
-
-
-def _value_text_and_style(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> tuple[str, str]:
+def _value_text_and_style(copy: KeyCopy, copies: tuple[KeyCopy, ...]) -> TextAndStyle:
     if copy.held is None:
         return copy.error or "…", "bad" if copy.error else "faint"
     values = [value_text(sibling) for sibling in copy.held.siblings]

@@ -11,6 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.values.steps import STEP_SYNTAX
+from talk.deck.markdown import join_lines
 from talk.deck.model import (
     Act,
     Block,
@@ -140,8 +141,7 @@ class Lesson(Struct, frozen=True):
 
     @property
     def actions(self) -> tuple[Act, ...]:
-        steps = (step for slide in self.deck.slides for cue in slide.cues for step in cue.steps)
-        return tuple(step for step in steps if isinstance(step, Act))
+        return tuple(action for slide in self.deck.slides for action in slide.cue_steps(Act))
 
     @property
     def needs_simulator(self) -> bool:
@@ -260,15 +260,12 @@ def _check_step_mode(slides: list[Slide]) -> None:
 def _check_views(slide: Slide) -> None:
     for view in diagrams_of(slide):
         if view.kind not in VIEWS:
-            raise DeckError(
-                slide.path,
-                view.line,
-                f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}",
-            )
-        if view.options.get("panel", PANELS[0]) not in PANELS:
-            raise DeckError(
-                slide.path, view.line, f"unknown panel; use one of: {', '.join(PANELS)}"
-            )
+            message = f"a lesson cannot show {view.kind}; use one of: {', '.join(VIEWS)}"
+        elif view.options.get("panel", PANELS[0]) not in PANELS:
+            message = f"unknown panel; use one of: {', '.join(PANELS)}"
+        else:
+            continue
+        raise DeckError(slide.path, view.line, message)
 
 
 def _check_key_operations(slide: Slide, followed_key: str) -> None:
@@ -277,17 +274,15 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
     Raise `DeckError` if a read or write doesn't name a node, or if a condition checks the replicas
     of a key other than `followed_key`.
     """
-    steps = [step for cue in slide.cues for step in cue.steps]
-    for step in steps:
-        if isinstance(step, Act) and step.verb in KEY_VERBS and MASTER in _node_argument(step):
+    for step in slide.cue_steps(Act):
+        if step.verb in KEY_VERBS and step.args[1 if step.verb == "increment" else -1] == MASTER:
             raise DeckError(slide.path, step.line, f"{step.verb} needs a node name, such as n1")
-        if isinstance(step, Act) and step.verb == "quorum":
+        if step.verb == "quorum":
             try:
                 parse_quorums(" ".join(step.args))
             except InvalidCommandError as error:
                 raise DeckError(slide.path, step.line, str(error)) from None
-    waits = (step for step in steps if isinstance(step, Wait))
-    for condition in (*waits, *slide.claims):
+    for condition in (*slide.cue_steps(Wait), *slide.claims):
         predicate = condition.predicate
         if predicate is None or predicate.measure not in _REPLICA_MEASURES:
             continue
@@ -296,15 +291,11 @@ def _check_key_operations(slide: Slide, followed_key: str) -> None:
             raise DeckError(slide.path, condition.line, message)
 
 
-def _node_argument(action: Act) -> tuple[str, ...]:
-    return action.args[1:2] if action.verb == "increment" else action.args[-1:]
-
-
 def _build_step(slide: Slide) -> LessonStep:
     text: list[Block] = []
     choices: list[Choice] = []
     for block in (block for block in slide.blocks if not block.step):
-        runs = join_paragraph_lines(block)
+        runs = join_lines(block.lines)
         checkbox = runs[0][0][:4] if block.kind == "item" and runs else ""
         if checkbox in _CHECKBOXES:
             label = ((runs[0][0][4:], runs[0][1]), *runs[1:])
@@ -322,12 +313,6 @@ def _build_step(slide: Slide) -> LessonStep:
     explanation = tuple(block for block in slide.blocks if block.step)
     cue, view = next(iter(slide.cues), None), next(iter(slide.diagrams), None)
     return LessonStep(slide.title, tuple(text), tuple(choices), explanation, cue, view)
-
-
-def join_paragraph_lines(block: Block) -> tuple[Run, ...]:
-    """Return the source lines of a paragraph as one line."""
-    space: Run = (" ", "")
-    return tuple(run for line in block.lines for run in (space, *line))[1:]
 
 
 def manual_page_name(url: str) -> str:

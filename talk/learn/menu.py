@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 from talk.learn.card import paint_popup_border, paste_popup
@@ -76,7 +76,7 @@ class LessonMenu:
     def paint(self, frame: Frame, scene: Scene, prompt: str, escape_label: str) -> Frame:
         """Draw the list and its footer on a frame, and return the frame."""
         area = Box(0, 0, frame.width, frame.height - 1)
-        paint_menu(frame, area, self.lessons, self.highlighted, self.completed.names, prompt)
+        paint_menu(frame, area, self, prompt)
         keys: tuple[FooterKey, ...] = (
             ("↑↓", "choose", None),
             ("enter", "start", "run"),
@@ -87,25 +87,16 @@ class LessonMenu:
         return frame
 
 
-def paint_menu(
-    frame: Frame,
-    area: Box,
-    lessons: Sequence[Lesson],
-    selected: int,
-    completed: Collection[str],
-    prompt: str,
-) -> None:
+def paint_menu(frame: Frame, area: Box, menu: LessonMenu, prompt: str) -> None:
+    lessons, selected, completed = menu.lessons, menu.highlighted, menu.completed.names
     box = centered_box(area, _WIDTH, 2 * len(lessons) + 9)
     sheet = Frame(box.width, box.height)
     inner = paint_popup_border(
         sheet, "Lessons", "The road to a masterless system", "about 5 minutes each"
     )
     has_finished = all(lesson.progress_id in completed for lesson in lessons)
-    introduction = (
-        wrap(FINISHED if has_finished else INTRODUCTION, max(1, inner.width))
-        if inner.height >= 14
-        else []
-    )
+    text = FINISHED if has_finished else INTRODUCTION
+    introduction = wrap(text, max(1, inner.width)) if inner.height >= 14 else []
     y = inner.y + (inner.height >= 2 * len(lessons) + 7)
     for line in introduction:
         sheet.text(inner.x, y, line)

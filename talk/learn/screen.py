@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from cluster.experiments.overlay.traces import BroadcastTrace
 from talk.deck.model import Diagram
-from talk.learn.card import full_card_height, paint_card
+from talk.learn.card import PageCount, full_card_height, paint_card
 from talk.learn.hashing_panels import (
     WIDE_PANELS,
     paint_address_panel,
@@ -90,7 +90,7 @@ def paint_lesson(
     picture: StepDiagram | None,
     page: int = 0,
     activity: str = "",
-) -> tuple[Frame, int]:
+) -> tuple[Frame, PageCount]:
     """Render the lesson screen without its footer.
 
     Return the frame and the number of pages in the lesson card.

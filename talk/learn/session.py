@@ -76,9 +76,8 @@ class LessonSession:
         self.state = LessonState(lesson)
         self.backend = backend
         self.performance = Performance(lesson.deck, backend, unattended=True)
-        if (
-            listener is not None
-        ):  # With eager tasks, a simulated cluster starts before this returns.
+        # With eager tasks, a simulated cluster starts before this returns.
+        if listener is not None:
             self.performance.listeners.append(listener)
         self.copies: dict[str, tuple[KeyCopy, ...]] = {}
         """What each node stores for the key of the step on the screen."""
@@ -222,20 +221,20 @@ class LessonSession:
 
     def _current_step_outcome(self) -> StepOutcome | None:
         """Return the result of the running step, or None if it isn't known yet."""
-        (run,), judgements = self.performance.director.runs, self.performance.claim_results
+        (run,), results = self.performance.director.runs, self.performance.claim_results
         if not run.has_ended:
             return None
         now = self.backend.now
         if self.backend.stepping is not None:
             return self._outcome_while_time_stands(run.message if run.state == "failed" else "")
         waiting = now < run.ended + UNKNOWN_US * self.backend.stretch
-        for judgement in judgements:
-            if judgement.state in ("pending", "unknown") and (waiting or now <= judgement.deadline):
+        for result in results:
+            if result.state in ("pending", "unknown") and (waiting or now <= result.deadline):
                 return None
         error = run.message if run.state == "failed" else ""
         if error and isinstance(run.step, Wait):
             error = f"The wait timed out. Expected {describe_predicate(run.step.predicate)}."
-        return StepOutcome(judgements, self.operations, error)
+        return StepOutcome(results, self.operations, error)
 
     def _outcome_while_time_stands(self, error: str) -> StepOutcome | None:
         """Decide the claims of a step that ends in step mode, once its replicas have been polled."""

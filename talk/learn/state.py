@@ -17,6 +17,7 @@ from talk.learn.lesson import Lesson, LessonStep
 from talk.stage.claims import ClaimResult
 from tui.view.key_operation import KeyOperation
 
+IsNewStep = bool
 Phase = Literal["preparing", "ready", "running", "failed"]
 Next = Literal["wait", "choose", "act", "rebuild", "reveal", "advance", "finish"]
 """What has to happen before the reader sees the next page."""
@@ -111,7 +112,7 @@ class LessonState:
     def has_open_question(self) -> bool:
         return self.is_awaiting_user and bool(self.step.choices) and not self.detour
 
-    def go_to_next_page(self) -> bool:
+    def go_to_next_page(self) -> IsNewStep:
         """Go to the next page, unless the lesson is waiting for something else to happen first.
 
         Return whether a new step has begun.

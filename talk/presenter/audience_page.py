@@ -95,28 +95,19 @@ class AudiencePage:
                 viewer.end()
 
     def _build_update(self, frame: Frame, previous: Frame | None) -> SvgUpdate:
-        same_size = previous is not None and (previous.width, previous.height) == (
-            frame.width,
-            frame.height,
-        )
+        size = frame.width, frame.height
         changed = [
             y
             for y in range(frame.height)
-            if not (same_size and previous is not None)
+            if previous is None
+            or (previous.width, previous.height) != size
             or frame.chars[y] != previous.chars[y]
             or frame.inks[y] != previous.inks[y]
         ]
         palette = self._stage.palette
         theme = Theme("truecolor", palette)
         rows = {y: list(text_runs(frame, y, theme)) for y in changed}
-        return SvgUpdate(
-            frame.width,
-            frame.height,
-            background(palette),
-            self._stage.slide_title,
-            rows,
-            frame.words,
-        )
+        return SvgUpdate(*size, background(palette), self._stage.slide_title, rows, frame.words)
 
     def _accept(self, connection: socket.socket) -> None:
         task = asyncio.create_task(self._serve(connection), name="audience page")

@@ -24,6 +24,7 @@ from talk.presenter.model import LineState, StepLine
 from talk.stage.director import CueRun, Director
 from tui.view.format import duration, number
 
+_StateAndDetail = tuple[LineState, str]
 CUES_MAX: Final = 60
 """Maximum number of cue steps to list for one slide."""
 
@@ -60,31 +61,30 @@ def cue_status_lines(
     for place, run in enumerate(director.runs):
         timing = follower.steps[place] if place < len(follower.steps) else {}
         for index, step in enumerate(run.cue.steps):
-            line = _step_status_line(run, index, step, timing.get(index), now, slowdown)
-            if line.state == "then" and not run.has_ended:
-                line = _upcoming_step_line(director, run, index, step, first=not ahead)
+            text = describe_step(step)
+            if run.state != "pending" and index <= run.at:
+                step_timing = timing.get(index, StepTiming(-1.0, 0))
+                if index < run.at:
+                    state, detail = _finished_step_status(step, step_timing.took_us, slowdown)
+                else:
+                    state, detail = _current_step_status(run, step, now, slowdown)
+                result.append(StepLine(state, text, detail, step_timing.began_s))
+            elif run.has_ended:
+                result.append(StepLine("skipped", text, "not run"))
+            else:
+                detail = _describe_upcoming_step(run, index, is_revisit=director.is_revisit)
+                result.append(StepLine("then" if ahead else "next", text, detail))
                 ahead = True
-            result.append(line)
     return result[:CUES_MAX]
 
 
-def _upcoming_step_line(
-    director: Director, run: CueRun, index: int, step: Step, *, first: bool
-) -> StepLine:
-    state: LineState = "next" if first else "then"
-    if run.state == "pending" and index == 0:
-        return StepLine(
-            state, describe_step(step), describe_trigger(run.cue, is_revisit=director.is_revisit)
-        )
-    return StepLine(
-        state,
-        describe_step(step),
-        "press space" if isinstance(step, Hold) else _describe_timeout(step),
-    )
-
-
-def _describe_timeout(step: Step) -> str:
-    return f"within {number(step.within_us / 1e6)} s" if isinstance(step, Wait) else ""
+def _describe_upcoming_step(run: CueRun, step_index: int, *, is_revisit: bool) -> str:
+    step = run.cue.steps[step_index]
+    if run.state == "pending" and step_index == 0:
+        return describe_trigger(run.cue, is_revisit=is_revisit)
+    if isinstance(step, Wait):
+        return f"within {number(step.within_us / 1e6)} s"
+    return "press space" if isinstance(step, Hold) else ""
 
 
 def describe_trigger(cue: Cue, *, is_revisit: bool) -> str:
@@ -98,58 +98,33 @@ def describe_trigger(cue: Cue, *, is_revisit: bool) -> str:
     return "on entering the slide"
 
 
-def _step_status_line(
-    run: CueRun, index: int, step: Step, timing: StepTiming | None, now: int, slowdown: float
-) -> StepLine:
-    """Return the line that the presenter view shows for one step of a slide's script.
-
-    An upcoming step is marked with the state "then".
-    """
-    text = describe_step(step)
-    started_s = timing.began_s if timing is not None else -1.0
-    if run.state == "pending" or index > run.at:
-        return StepLine(
-            "skipped" if run.has_ended else "then", text, "not run" if run.has_ended else ""
-        )
-    if index < run.at:
-        return _finished_step_line(
-            step, text, started_s, timing.took_us if timing is not None else 0, slowdown
-        )
+def _current_step_status(run: CueRun, step: Step, now: int, slowdown: float) -> _StateAndDetail:
+    """Return what the presenter view shows for the step that a cue has reached."""
     match run.state:
         case "failed":
-            return StepLine("failed", text, run.message or "the step failed", started_s)
+            return "failed", run.message or "the step failed"
         case "skipped":
-            return StepLine("skipped", text, "skipped", started_s)
+            return "skipped", "skipped"
         case "holding":
-            return StepLine("now", text, "press space", started_s)
+            return "now", "press space"
         case "waiting" | "late":
             state: LineState = "late" if run.state == "late" else "now"
-            return StepLine(
-                state, text, _describe_wait(step, now - run.step_began, slowdown), started_s
-            )
+            return state, _describe_wait(step, now - run.step_began, slowdown)
         case _:
-            return StepLine("now", text, duration(max(0, now - run.step_began)), started_s)
+            return "now", duration(max(0, now - run.step_began))
 
 
-def _finished_step_line(
-    step: Step, text: str, started_s: float, duration_us: int, slowdown: float
-) -> StepLine:
+def _finished_step_status(step: Step, duration_us: int, slowdown: float) -> _StateAndDetail:
     match step:
         case Act():
-            return StepLine("done", text, f"done in {duration(duration_us)}", started_s)
+            return "done", f"done in {duration(duration_us)}"
         case Wait(within_us=within):
-            late = duration_us > within * slowdown
-            timing_text = f"{duration(duration_us)}, limit {number(within / 1e6)} s"
-            return StepLine(
-                "late" if late else "done",
-                text,
-                f"late: {timing_text}" if late else timing_text,
-                started_s,
-            )
+            text = f"{duration(duration_us)}, limit {number(within / 1e6)} s"
+            return ("late", f"late: {text}") if duration_us > within * slowdown else ("done", text)
         case Hold():
-            return StepLine("done", text, f"held {duration(duration_us)}", started_s)
+            return "done", f"held {duration(duration_us)}"
         case _:
-            return StepLine("done", text, "", started_s)
+            return "done", ""
 
 
 def _describe_wait(step: Step, waited_us: int, slowdown: float) -> str:
@@ -174,7 +149,7 @@ def _describe_next_action(steps: Sequence[Step]) -> str:
 
 
 def describe_space_key(director: Director) -> str:
-    """Describe what the space bar does now. This mirrors the logic of `Director.forward`."""
+    """Describe what the space bar does now. This mirrors the logic of `Director.step_forward`."""
     if director.preparing:
         return "no effect until the cluster is ready"
     runs = director.runs
@@ -183,7 +158,8 @@ def describe_space_key(director: Director) -> str:
             then = run.cue.steps[run.at + 1 :]
             return f"continue: {_describe_next_action(then)}" if then else "release the hold"
     if director.step < director.slide.steps:
-        return f"reveal: {_first_revealed_line(director.slide, director.step + 1)}"
+        lines = plain_lines(director.slide, director.step + 1)
+        return f"reveal: {lines[0] if lines else 'more'}"
     for run in runs:
         if run.state == "pending" and (director.is_revisit or run.cue.trigger.kind == "key"):
             steps = run.cue.steps
@@ -196,13 +172,6 @@ def describe_space_key(director: Director) -> str:
     if following is None:
         return "no effect on the last slide"
     return f"next slide: {following.title}"
-
-
-def _first_revealed_line(slide: Slide, step: int) -> str:
-    for block in slide.blocks:
-        if block.step == step:
-            return plain_lines(slide, step)[0] if plain_lines(slide, step) else "more"
-    return "more"
 
 
 def plain_lines(slide: Slide, step: int | None = None, *, code: bool = True) -> list[str]:

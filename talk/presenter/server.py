@@ -1,7 +1,7 @@
 """Server for the presenter view: a web page and a WebSocket in the stage's process.
 
 Every request needs the token in the page's URL, because the notes are private and the view controls
-the talk. The stage calls `changed` after each tick. While a view is connected, the server computes
+the talk. The stage calls `update_timers` after each tick. While a view is connected, the server computes
 a snapshot `MOMENTS_HZ` times per second and after each key press, and sends it only if it changed.
 """
 
@@ -14,6 +14,7 @@ import secrets
 import socket
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from time import monotonic
 from typing import Final
@@ -239,7 +240,7 @@ class PresenterViewServer:
         self._address = ""
         self._snapshot_s = -1.0
         self._text = b""
-        self._machine = ("", -MACHINE_S)
+        self._machine_load, self._load_measured_s = "", -MACHINE_S
 
     @property
     def address(self) -> str:
@@ -285,18 +286,19 @@ class PresenterViewServer:
 
     def _send(self, now_s: float) -> None:
         assert self._site is not None
-        text = msgspec.json.encode(
-            presenter_moment(
-                self._performance,
-                self.follower,
-                self._keys,
-                self._programme,
-                self._timings,
-                now_s,
-                machine=self._cached_machine_load(now_s),
-                viewers=len(self._site.pages),
-            )
+        if now_s - self._load_measured_s >= MACHINE_S:
+            self._machine_load, self._load_measured_s = machine_load(), now_s
+        moment = presenter_moment(
+            self._performance,
+            self.follower,
+            self._keys,
+            self._programme,
+            self._timings,
+            now_s,
+            machine=self._machine_load,
+            viewers=len(self._site.pages),
         )
+        text = msgspec.json.encode(moment)
         if text != self._text:
             self._text = text
             self._site.publish(text.decode())
@@ -317,13 +319,6 @@ class PresenterViewServer:
             self._svg_cache = (frame, frame_to_svg(frame, self._stage.palette))
         return self._svg_cache[1]
 
-    def _cached_machine_load(self, now_s: float) -> str:
-        load, measured_s = self._machine
-        if now_s - measured_s >= MACHINE_S:
-            load = machine_load()
-            self._machine = (load, now_s)
-        return load
-
     async def stop(self) -> None:
         site, self._site = self._site, None
         if site is not None:
@@ -333,14 +328,9 @@ class PresenterViewServer:
 def machine_load(power_supply_dir: Path = BATTERIES) -> str:
     """Describe this machine's load average and, if it has a battery, the charge level."""
     parts: list[str] = []
-    try:
-        load = os.getloadavg()[0]
-        parts.append(f"load {load:.1f} on {os.cpu_count() or 1} processors")
-    except OSError:
-        pass
+    with suppress(OSError):
+        parts.append(f"load {os.getloadavg()[0]:.1f} on {os.cpu_count() or 1} processors")
     for capacity in sorted(power_supply_dir.glob("BAT*/capacity"))[:1]:
-        try:
+        with suppress(OSError, ValueError):
             parts.append(f"battery {int(capacity.read_text())}%")
-        except (OSError, ValueError):
-            pass
     return ", ".join(parts)

@@ -7,7 +7,6 @@ current slide should have ended, and ahead only before it should have started.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from talk.deck.model import Deck, Slide
@@ -33,19 +32,10 @@ def build_deck_outline(deck: Deck, timings: TalkTimings) -> Programme:
             # letter.
             more = answers[slide.question] = answers.get(slide.question, 0) + 1
             label = str(slide.question) + (ALPHABET[more - 1] if 1 < more <= len(ALPHABET) else "")
-        live = bool(slide.diagrams)
+        title, kind, live = slide_title(slide), _card_kind(slide), bool(slide.diagrams)
         usual = timings.median_slide_seconds(unique_names[place])
         cards.append(
-            SlideOverviewEntry(
-                slide.number,
-                slide_title(slide),
-                _card_kind(slide),
-                live,
-                plans[place],
-                usual,
-                stage,
-                label,
-            )
+            SlideOverviewEntry(slide.number, title, kind, live, plans[place], usual, stage, label)
         )
     total = deck.seconds or sum(plans)
     return Programme(deck.title, tuple(cards), total, len(timings.timings))
@@ -90,13 +80,15 @@ def compute_talk_pace(
     for other in outline.cards[first : slide_index + 1]:
         if other.kind == "walked":
             before += here
-            here = _expected_seconds(other, against)
+            usual = other.usual_s if against == "rehearsal" else None
+            here = other.plan_s if usual is None else usual
     if against == "plan" and not outline.total_s:
         against = ""
     behind = max(0.0, elapsed - before - here) - max(0.0, before - elapsed)
     spent = tracker.spent[max(0, slide_index)]
     length = max(total, sum(card.plan_s for card in outline.cards[first:]))
-    done = _schedule_progress_s(outline.cards, first, slide_index, spent)
+    # Earlier slides count with their planned time, and the current slide with at most that time.
+    done = sum(other.plan_s for other in outline.cards[first:slide_index]) + min(spent, card.plan_s)
     return TalkClocks(
         elapsed_s=int(elapsed),
         total_s=int(total),
@@ -108,23 +100,3 @@ def compute_talk_pace(
         plan_share=min(1.0, done / length) if length else 0.0,
         running=tracker.running,
     )
-
-
-def _expected_seconds(card: SlideOverviewEntry, baseline: Against) -> float:
-    if baseline == "rehearsal" and card.usual_s is not None:
-        return card.usual_s
-    return card.plan_s
-
-
-def _schedule_progress_s(
-    cards: Sequence[SlideOverviewEntry], first_index: int, slide_index: int, spent_s: float
-) -> float:
-    """Return how far the talk has progressed through its schedule, in seconds.
-
-    The result is the sum of two parts. The first is the planned time of the earlier slides,
-    starting at index `first_index`. The second is the time spent on the current slide, which counts only
-    up to that slide's planned time.
-    """
-    before = sum(card.plan_s for card in cards[first_index:slide_index])
-    card = cards[max(0, slide_index)]
-    return before + min(spent_s, card.plan_s)

@@ -19,6 +19,11 @@ from tui.view.model import ClusterView
 
 Progress = Callable[[str], None]
 """A callback that receives short progress messages for the presenter."""
+ActionSummary = str
+"""A past-tense description of what an action did to the cluster."""
+AwaitedActionText = str
+IsNewCluster = bool
+SlowdownFactor = float
 
 SIMULATED_PREFIX: Final = "simulated"
 """The start of a simulated backend's label. Rehearsal recordings store the label, so this prefix is

@@ -75,7 +75,7 @@ class StageMoment(Struct, frozen=True):
 
 class Prepare(Struct, frozen=True, tag="prepare"):
     """A command to prepare the cluster for a slide. The caller reports the result with
-    `Director.on_prepared`.
+    `Director.on_cluster_prepared`.
     """
 
     need: ClusterSpec
@@ -183,6 +183,7 @@ TURN_MAX: Final = 64
 
 
 Waits = Literal["key", "cue", "cluster", "end"]
+CueIndexesToRetry = list[int]
 
 
 def _retarget_step(step: Step, replacements: Mapping[str, str]) -> Step:
@@ -308,15 +309,13 @@ class Director:
         """
         if self.place >= 0 and is_in_main_sequence(self.slide):
             self._return_index = self.place
-        return self._collect_commands(
-            lambda: self._open_slide(slide_index, moment, returning=returning, fresh=False)
-        )
+        self._open_slide(slide_index, moment, returning=returning)
+        return self._take_commands()
 
     def restart_slide(self, moment: StageMoment) -> list[Order]:
         """Restart the current slide on a new cluster."""
-        return self._collect_commands(
-            lambda: self._open_slide(self.place, moment, returning=False, fresh=True)
-        )
+        self._open_slide(self.place, moment, fresh=True)
+        return self._take_commands()
 
     def replace_deck(self, deck: Deck, slide_index: int, moment: StageMoment) -> list[Order]:
         """Switch to an edited deck, and continue on the slide at index `slide_index`.
@@ -329,11 +328,9 @@ class Director:
             self._return_index = matching_slide_index(self.deck, self._return_index, deck)
         self.deck, self.place = deck, slide_index
         if not has_same_live_content(old, self.slide):
-            self._open_slide(
-                slide_index, moment, returning=False, fresh=self.dirty and not self.slide.is_static
-            )
+            self._open_slide(slide_index, moment, fresh=self.dirty and not self.slide.is_static)
         self.step = self.slide.steps if step == old.steps else min(step, self.slide.steps)
-        return self._collect_commands(lambda: None)
+        return self._take_commands()
 
     def step_forward(self, moment: StageMoment) -> list[Order]:
         """Advance the talk by one step. Do the first of these that is possible:
@@ -343,16 +340,27 @@ class Director:
         - Start the next script.
         - Open the next slide.
         """
-        return self._collect_commands(lambda: self._step_forward(moment))
+        self._step_forward(moment)
+        return self._take_commands()
 
     def step_backward(self, moment: StageMoment) -> list[Order]:
         """Hide the last revealed step, or return to the previous slide if there is none."""
-        return self._collect_commands(lambda: self._step_backward(moment))
+        self.notice = ""
+        before = [i for i in range(self.place) if is_in_main_sequence(self.deck.slides[i])]
+        if self._return_index is not None and not is_in_main_sequence(self.slide):
+            before = [self._return_index]
+        if self.step > 0:
+            self.step -= 1
+        elif before:
+            self._open_slide(before[-1], moment, returning=True)
+        else:
+            self.notice = AT_FIRST_SLIDE
+        return self._take_commands()
 
     def _step_forward(self, moment: StageMoment) -> None:
         self.notice = ""
         if self.place < 0:
-            self._open_slide(0, moment, returning=False, fresh=False)
+            self._open_slide(0, moment)
             return
         if self.preparing and not (self.slide.is_static and self.step < self.slide.steps):
             self.notice = TOO_SOON
@@ -366,13 +374,11 @@ class Director:
             self._start_cue(pending, moment)
         elif (busy := self._find_cue("running", "waiting", "late")) is not None:
             self._request_cue_skip(busy, moment)
+        elif (following := self._next_slide_index()) is not None:
+            returns = following == self._return_index and not is_in_main_sequence(self.slide)
+            self._open_slide(following, moment, returning=returns)
         else:
-            following = self._next_slide_index()
-            if following is None:
-                self.notice = AT_LAST_SLIDE
-            else:
-                returns = following == self._return_index and not is_in_main_sequence(self.slide)
-                self._open_slide(following, moment, returning=returns, fresh=False)
+            self.notice = AT_LAST_SLIDE
 
     def _request_cue_skip(self, cue_index: int, moment: StageMoment) -> None:
         """Handle a key press during a running cue. The first press shows a warning, and the second
@@ -394,23 +400,6 @@ class Director:
         self._skip_warned_at = None
         if self.notice == SKIP_WARNING:
             self.notice = ""
-
-    def _step_backward(self, moment: StageMoment) -> None:
-        self.notice = ""
-        if self.step > 0:
-            self.step -= 1
-            return
-        before = [
-            place
-            for place in range(self.place)
-            if is_in_main_sequence(self.deck.slides[place])
-        ]  # fmt: skip
-        if self._return_index is not None and not is_in_main_sequence(self.slide):
-            before = [self._return_index]
-        if before:
-            self._open_slide(before[-1], moment, returning=True, fresh=False)
-        else:
-            self.notice = AT_FIRST_SLIDE
 
     def _next_slide_index(self) -> int | None:
         """Return the index of the next slide, or None at the end.
@@ -448,19 +437,14 @@ class Director:
         n4.
         """
         swap = {self.target_node: node, node: self.target_node}
-        self.runs = [
-            replace(
-                run,
-                cue=replace(run.cue, steps=tuple(_retarget_step(s, swap) for s in run.cue.steps)),
-            )
-            if run.state == "pending"
-            else run
-            for run in self.runs
-        ]
+        for index, run in enumerate(self.runs):
+            if run.state == "pending":
+                steps = tuple(_retarget_step(step, swap) for step in run.cue.steps)
+                self.runs[index] = replace(run, cue=replace(run.cue, steps=steps))
 
     # --- switching backends -------------------------------------------------------------------------
 
-    def switch_backend(self, now: int) -> list[int]:
+    def switch_backend(self, now: int) -> CueIndexesToRetry:
         """Continue the talk on another backend, such as a recording, without changing the slide or
         step.
 
@@ -486,16 +470,13 @@ class Director:
 
     def on_cluster_prepared(self, moment: StageMoment, error: str = "") -> list[Order]:
         """Handle the end of cluster preparation. `error` is the error message if it failed."""
-
-        def apply() -> None:
-            self.preparing = False
-            self.prepare_error = self.notice = error
-            if error:
-                self.need = None
-                self._orders.append(FallBack(self.place, error))
-            self._enter_slide(moment)
-
-        return self._collect_commands(apply)
+        self.preparing = False
+        self.prepare_error = self.notice = error
+        if error:
+            self.need = None
+            self._orders.append(FallBack(self.place, error))
+        self._enter_slide(moment)
+        return self._take_commands()
 
     def on_action_result(
         self, cue_index: int, moment: StageMoment, message: str, *, succeeded: bool = True
@@ -503,10 +484,8 @@ class Director:
         """Handle the result of a cue's action. `message` describes the result, and `succeeded` is false if
         the action failed.
         """
-
-        def apply() -> None:
-            if cue_index >= len(self.runs) or self.runs[cue_index].state != "running":
-                return  # The result belongs to an earlier slide.
+        # Ignore a result that belongs to an earlier slide.
+        if cue_index < len(self.runs) and self.runs[cue_index].state == "running":
             self.runs[cue_index] = replace(self.runs[cue_index], message=message)
             self._cancel_skip_request()
             if not succeeded:
@@ -514,20 +493,16 @@ class Director:
                 self._end_cue(cue_index, "failed", moment)
             else:
                 self._advance_cue(cue_index, moment)
-
-        return self._collect_commands(apply)
+        return self._take_commands()
 
     def tick(self, moment: StageMoment) -> list[Order]:
-        return self._collect_commands(lambda: self._tick(moment))
-
-    def _tick(self, moment: StageMoment) -> None:
-        if self.preparing:
-            return
-        for number, run in enumerate(self.runs):
-            if run.state == "pending" and self._is_triggered(run.cue, moment):
-                self._start_cue(number, moment)
-        for number in range(len(self.runs)):
-            self._poll_cue(number, moment)
+        if not self.preparing:
+            for number, run in enumerate(self.runs):
+                if run.state == "pending" and self._is_triggered(run.cue, moment):
+                    self._start_cue(number, moment)
+            for number in range(len(self.runs)):
+                self._poll_cue(number, moment)
+        return self._take_commands()
 
     def _is_triggered(self, cue: Cue, moment: StageMoment) -> bool:
         if self._revisited:
@@ -559,18 +534,16 @@ class Director:
                     self._advance_cue(cue_index, moment)
             case Wait() as wait:
                 allowed = round(wait.within_us * moment.slowdown)
+                reason = f"timed out waiting for {wait.predicate.text}"
                 if moment.met(wait.predicate) is True:
                     self.runs[cue_index] = replace(run, late_by=max(run.late_by, waited - allowed))
                     self._advance_cue(cue_index, moment)
                 elif waited > allowed and run.state == "waiting":
                     self.runs[cue_index] = replace(run, state="late", late_by=waited - allowed)
                     if wait.fallback and not self.alone:
-                        reason = f"timed out waiting for {wait.predicate.text}"
                         self._orders.append(FallBack(self.place, reason))
                 elif self.alone and waited > TIMEOUT_FACTOR * allowed:
-                    self.runs[cue_index] = replace(
-                        run, message=f"timed out waiting for {wait.predicate.text}"
-                    )
+                    self.runs[cue_index] = replace(run, message=reason)
                     self._end_cue(cue_index, "failed", moment)
             case Say() | Show() | Freeze() | Hold() | Act() | None:
                 self._run_steps(cue_index, moment)  # Resume a cue that reached `TURN_MAX` steps.
@@ -578,7 +551,7 @@ class Director:
     # --- slides ----------------------------------------------------------------------------------
 
     def _open_slide(
-        self, slide_index: int, moment: StageMoment, *, returning: bool, fresh: bool
+        self, slide_index: int, moment: StageMoment, *, returning: bool = False, fresh: bool = False
     ) -> None:
         self.place = max(0, min(slide_index, len(self.deck.slides) - 1))
         slide = self.slide
@@ -597,22 +570,18 @@ class Director:
             need = self.deck.next_cluster_spec(self.place) if self.need is None else None
         if need is None and self.every:
             need = ClusterSpec()
-        if need is None:
-            # If a cluster is still being prepared, the slide is entered when that finishes.
-            if not self.preparing:
-                self._enter_slide(moment)
-            return
-        matches = self.need is not None and self.need.matches(need)
-        # A modified cluster is reset only if this slide declares a requirement or is revisited.
-        needs_reset = self.dirty and (returning or slide.need is not None)
-        restart = fresh or (need.fresh and slide.need is not None)
-        if matches and not needs_reset and not restart and not self.every:
-            if not self.preparing:
-                self._enter_slide(moment)
-            return
-        self.preparing = True
-        self.need, self.dirty = need, False
-        self._orders.append(Prepare(need, restart, slide.number))
+        if need is not None:
+            matches = self.need is not None and self.need.matches(need)
+            # A modified cluster is reset only if this slide declares a requirement or is revisited.
+            needs_reset = self.dirty and (returning or slide.need is not None)
+            restart = fresh or (need.fresh and slide.need is not None)
+            if not matches or needs_reset or restart or self.every:
+                self.preparing = True
+                self.need, self.dirty = need, False
+                self._orders.append(Prepare(need, restart, slide.number))
+        # If a cluster is being prepared, the slide is entered when that finishes.
+        if not self.preparing:
+            self._enter_slide(moment)
 
     def _enter_slide(self, moment: StageMoment) -> None:
         """Record that the current slide has started.
@@ -668,9 +637,8 @@ class Director:
                 case Freeze(on=on):
                     self.frozen = on
             self.runs[cue_index] = replace(run, at=run.at + 1)
-        self.runs[cue_index] = replace(
-            self.runs[cue_index], state="waiting"
-        )  # The remaining steps run at the next tick.
+        # The remaining steps run at the next tick.
+        self.runs[cue_index] = replace(self.runs[cue_index], state="waiting")
 
     def _end_cue(self, cue_index: int, state: State, moment: StageMoment) -> None:
         self.runs[cue_index] = replace(self.runs[cue_index], state=state, ended=moment.now)
@@ -689,8 +657,7 @@ class Director:
                 return number
         return None
 
-    def _collect_commands(self, work: Callable[[], None]) -> list[Order]:
-        work()
+    def _take_commands(self) -> list[Order]:
         if self._find_cue("running", "waiting", "late") is None:  # No cue is left to skip.
             self._cancel_skip_request()
         orders, self._orders = self._orders, []

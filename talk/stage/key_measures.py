@@ -18,9 +18,9 @@ def _operations_of_kind(evidence: Evidence, kind: str) -> list[KeyOperation]:
     return [operation for operation in evidence.since.keys.operations if operation.kind == kind]
 
 
-def _count_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
+def _count_writes(outcome: str, evidence: Evidence, _args: Args) -> MeasuredValue:
     writes = _operations_of_kind(evidence, "put")
-    return MeasuredValue(sum(write.outcome == "ok" for write in writes), len(writes), "writes")
+    return MeasuredValue(sum(write.outcome == outcome for write in writes), len(writes), "writes")
 
 
 def _count_acks(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -42,11 +42,6 @@ def _count_reads_with_value(evidence: Evidence, args: Args) -> MeasuredValue:
 def _count_last_read_values(evidence: Evidence, _args: Args) -> MeasuredValue:
     reads = _operations_of_kind(evidence, "get")
     return MeasuredValue(len(reads[-1].values), 1) if reads else UNKNOWN
-
-
-def _count_unknown_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    writes = _operations_of_kind(evidence, "put")
-    return MeasuredValue(sum(write.outcome == "unknown" for write in writes), len(writes), "writes")
 
 
 def _count_stale_reads(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -112,12 +107,12 @@ KEY_MEASURES: Final = (
     Measure("waiting", ("KIND",), "", "messages of this kind that wait in step mode", partial(_count_messages, ("waiting", "held"))),
     Measure("delivered", ("KIND",), "", "messages of this kind that were delivered in step mode", partial(_count_messages, ("delivered",))),
     Measure("dropped", ("KIND",), "", "messages of this kind that were dropped in step mode", partial(_count_messages, ("dropped",))),
-    Measure("writes", (), "", "writes of this step that were acknowledged", _count_writes, noun="write(s)", preposition="in"),
+    Measure("writes", (), "", "writes of this step that were acknowledged", partial(_count_writes, "ok"), noun="write(s)", preposition="in"),
     Measure("acks", (), "", "nodes that acknowledged the latest write", _count_acks, noun="node(s)", preposition="in"),
     Measure("reads", (), "", "reads of this step that succeeded", _count_reads),
     Measure("returned", ("VALUE",), "", "reads of this step that returned the value", _count_reads_with_value),
     Measure("values", (), "", "values that the latest read returned", _count_last_read_values, noun="value(s)", preposition="in"),
-    Measure("unknown", (), "", "writes of this step whose outcome is unknown", _count_unknown_writes, noun="write(s)", preposition="in"),
+    Measure("unknown", (), "", "writes of this step whose outcome is unknown", partial(_count_writes, "unknown"), noun="write(s)", preposition="in"),
     Measure("stale", ("CAUSE",), "", "reads of this step that missed an acknowledged write", _count_stale_reads),
     Measure("unacknowledged", (), "", "reads of this step that returned an unacknowledged write", _count_unacknowledged_reads),
     Measure("custom-quorums", (), "", "requests of this step that changed R or W", _count_custom_quorums, noun="request(s)", preposition="in"),

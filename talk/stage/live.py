@@ -27,6 +27,7 @@ from talk.deck.vocabulary import KEEPS, MASTER
 from talk.stage.backend import ActResult, Progress, TalkBackendError
 from talk.stage.pair_worker import PairWorkers
 from tui.sources.live import LiveSource
+from tui.view.format import counted
 from tui.view.model import ClusterView
 
 UNDO_MAX: Final = 40
@@ -77,7 +78,7 @@ class LiveBackend:
         if self._demo is None:
             return "no cluster"
         count = len(self._demo.http_addresses_by_node())
-        return f"live cluster, {count} process{'' if count == 1 else 'es'}"
+        return f"live cluster, {counted(count, 'process', 'processes')}"
 
     @property
     def now(self) -> int:
@@ -114,16 +115,11 @@ class LiveBackend:
         self._master = None
         if self._lag_task is None:
             self._lag_task = asyncio.create_task(self._measure_event_loop_lag(), name="lag")
-        same = self._need is not None and self._need.matches(spec)
-        if (
-            self._demo is not None
-            and same
-            and not fresh
-            and await self._reset_cluster(self._demo, spec)
-        ):
+        reusable = not fresh and self._need is not None and self._need.matches(spec)
+        if reusable and self._demo is not None and await self._reset_cluster(self._demo, spec):
             return False
         await self._stop_cluster()
-        progress(f"starting {spec.nodes} node{'' if spec.nodes == 1 else 's'}")
+        progress(f"starting {counted(spec.nodes, 'node')}")
         await self._start_cluster(spec)
         return True
 
@@ -254,20 +250,15 @@ class LiveBackend:
                 audit = await demo.check_lost_writes(AUDITED_MAX)
                 await asyncio.sleep(COUNTED_S)  # The result arrives with the next workload report.
                 return f"read {audit.checked:,} acknowledged answers back"
-            case verb, (room, *options) if verb in ("fill", "count", "crash"):
-                return await self._perform_room_action(demo, verb, room, *options)
+            case "fill", (room, storage_mode):
+                return await demo.run_quiz_room(room, KEEPS[storage_mode])
+            case "count", (room,):
+                return await demo.count(room)
+            case "crash", (room,):
+                await demo.players.crash_room(room)
+                return f"crashed {room}"
             case verb, _:
                 raise LabError(f"A live cluster does not support {verb}.")
-
-    async def _perform_room_action(
-        self, demo: Demo, verb: str, room: str, storage_mode: str = ""
-    ) -> str:
-        if verb == "fill":
-            return await demo.run_quiz_room(room, KEEPS[storage_mode])
-        if verb == "count":
-            return await demo.count(room)
-        await demo.players.crash_room(room)
-        return f"crashed {room}"
 
     async def _drain_node(self, demo: Demo, name: NodeId) -> str:
         from cluster.api.http_client import HttpApiClient, HttpApiError

@@ -12,14 +12,14 @@ fail on a busy machine, whereas "no answers for two seconds" can't.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Final
 
 from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.analysis.incidents.model import Incident
-from cluster.facts import RoomCounted
+from cluster.facts import Fact, RoomCounted
 from cluster.values.members import MemberState, NodeId
 from talk.deck.model import Relation
 from talk.stage.evidence import REPORTS, UNKNOWN, Evidence, MeasuredValue
@@ -27,6 +27,7 @@ from tui.status.health.rooms import check_rooms, room_host_liveness
 from tui.status.state.agreement import agreement, live_observers
 from tui.status.state.coverage import common_ring, partitions_by_replica_count, replicas_per_member
 from tui.status.state.masters import leaders
+from tui.view.model import NodeView
 
 # --- data: acknowledged writes, lost writes and replicas -------------------------------------------
 
@@ -75,13 +76,19 @@ def lost_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
     return MeasuredValue(float(load.unreadable), load.audited, "answers read back")
 
 
+def _measured_or_unknown(value: float, total: int, total_unit: str) -> MeasuredValue:
+    """Return a measured value, or `UNKNOWN` if its total is 0."""
+    return MeasuredValue(float(value), total, total_unit) if total else UNKNOWN
+
+
+def _reporting_nodes(evidence: Evidence) -> list[NodeView]:
+    return [evidence.view.nodes[name] for name in live_observers(evidence.view.nodes, evidence.now)]
+
+
 def _hint_count(evidence: Evidence, target: str) -> MeasuredValue:
-    observers = live_observers(evidence.view.nodes, evidence.now)
-    if not observers:
-        return UNKNOWN
-    kept = [d for name in observers for d in evidence.view.nodes[name].hints]
-    count = sum(depth.count for depth in kept if target in ("", depth.target))
-    return MeasuredValue(float(count), len(observers), "nodes")
+    nodes = _reporting_nodes(evidence)
+    count = sum(depth.count for n in nodes for depth in n.hints if target in ("", depth.target))
+    return _measured_or_unknown(count, len(nodes), "nodes")
 
 
 def hints(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -116,11 +123,8 @@ def under_replicated_partitions(evidence: Evidence, _args: Args) -> MeasuredValu
 
 
 def partitions_in_transfer(evidence: Evidence, _args: Args) -> MeasuredValue:
-    observers = live_observers(evidence.view.nodes, evidence.now)
-    if not observers:
-        return UNKNOWN
-    count = sum(evidence.view.nodes[name].filling for name in observers)
-    return MeasuredValue(float(count), len(observers), "nodes")
+    nodes = _reporting_nodes(evidence)
+    return _measured_or_unknown(sum(node.filling for node in nodes), len(nodes), "nodes")
 
 
 def unsynced_replica_pairs(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -136,10 +140,8 @@ def unsynced_replica_pairs(evidence: Evidence, _args: Args) -> MeasuredValue:
         for row in evidence.view.nodes[name].trees
         if row.peer in observers and row.shared
     ]
-    if not rows:
-        return UNKNOWN
     unequal_count = sum(not row.clean or row.at < evidence.since.at for row in rows)
-    return MeasuredValue(float(unequal_count), len(rows), "replica pairs")
+    return _measured_or_unknown(unequal_count, len(rows), "replica pairs")
 
 
 def keys_repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -148,26 +150,19 @@ def keys_repaired(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def node_replica_share(evidence: Evidence, args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
-    if ring is None:
+    counts = replicas_per_member(ring) if ring is not None else {}
+    if not (total := sum(counts.values())):
         return UNKNOWN
-    replica_counts = replicas_per_member(ring)
-    total = sum(replica_counts.values())
-    return (
-        MeasuredValue(100 * replica_counts.get(NodeId(args[0]), 0) / total, total, "replicas")
-        if total
-        else UNKNOWN
-    )
+    return MeasuredValue(100 * counts.get(NodeId(args[0]), 0) / total, total, "replicas")
 
 
 def max_to_mean_replica_ratio(evidence: Evidence, _args: Args) -> MeasuredValue:
     ring = common_ring(evidence.view.nodes, evidence.now)
-    replica_counts = replicas_per_member(ring) if ring is not None else {}
-    total = sum(replica_counts.values())
+    counts = replicas_per_member(ring) if ring is not None else {}
+    total = sum(counts.values())
     if not total:
         return UNKNOWN
-    return MeasuredValue(
-        max(replica_counts.values()) * len(replica_counts) / total, total, "replicas"
-    )
+    return MeasuredValue(max(counts.values()) * len(counts) / total, total, "replicas")
 
 
 # --- membership: views, failure detection and its cost ---------------------------------------------
@@ -175,15 +170,12 @@ def max_to_mean_replica_ratio(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 def distinct_membership_views(evidence: Evidence, _args: Args) -> MeasuredValue:
     consensus = agreement(evidence.view, evidence.now)
-    if not consensus.observers:
-        return UNKNOWN
     different = set(consensus.differing.values())
-    return MeasuredValue(float(len(different)), len(consensus.observers), "nodes")
+    return _measured_or_unknown(len(different), len(consensus.observers), "nodes")
 
 
 def distinct_rings(evidence: Evidence, _args: Args) -> MeasuredValue:
-    observers = live_observers(evidence.view.nodes, evidence.now)
-    node_rings = [evidence.view.nodes[name].ring for name in observers]
+    node_rings = [node.ring for node in _reporting_nodes(evidence)]
     digests = {ring.digest for ring in node_rings if ring is not None}
     return MeasuredValue(float(len(digests)), len(node_rings), "nodes") if digests else UNKNOWN
 
@@ -199,11 +191,9 @@ def _count_peers_with_state(evidence: Evidence, args: Args, *states: MemberState
     name = NodeId(args[0])
     observers = live_observers(evidence.view.nodes, evidence.now)
     others = [other for other in observers if other != name]
-    if not others:
-        return UNKNOWN
     beliefs = [evidence.view.nodes[other].beliefs.get(name) for other in others]
     count = sum(belief is not None and belief.state in states for belief in beliefs)
-    return MeasuredValue(float(count), len(others), "others")
+    return _measured_or_unknown(count, len(others), "others")
 
 
 def peers_suspecting(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -219,29 +209,25 @@ def peers_marking_alive(evidence: Evidence, args: Args) -> MeasuredValue:
     return _count_peers_with_state(evidence, args, MemberState.ALIVE)
 
 
+def _count_facts(evidence: Evidence, facts: Collection[Fact]) -> MeasuredValue:
+    return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, next(iter(facts), None))
+
+
 def suspicions(evidence: Evidence, _args: Args) -> MeasuredValue:
-    facts = evidence.since.suspicions
-    fact = next(iter(facts.values()), None)
-    return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, fact)
+    return _count_facts(evidence, evidence.since.suspicions.values())
 
 
 def deaths(evidence: Evidence, _args: Args) -> MeasuredValue:
-    facts = evidence.since.deaths
-    fact = next(iter(facts.values()), None)
-    return MeasuredValue(float(len(facts)), evidence.since.facts, REPORTS, fact)
+    return _count_facts(evidence, evidence.since.deaths.values())
 
 
 def dead_reports_for_node(evidence: Evidence, args: Args) -> MeasuredValue:
     facts = [f for (_, subject), f in evidence.since.deaths.items() if subject == args[0]]
-    return MeasuredValue(
-        float(len(facts)), evidence.since.facts, REPORTS, facts[0] if facts else None
-    )
+    return _count_facts(evidence, facts)
 
 
 def refutations(evidence: Evidence, _args: Args) -> MeasuredValue:
-    since = evidence.since
-    count = since.counts["refutations"]
-    return MeasuredValue(float(count), since.facts, REPORTS, since.last.get("refutations"))
+    return evidence.since.category_count("refutations")
 
 
 def incarnations(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -257,9 +243,7 @@ def _latest_incident(evidence: Evidence, args: Args) -> Incident | None:
     measurement did.
     """
     began = evidence.since.at - 2_000_000
-    candidates = [
-        i for i in evidence.view.incidents if i.subject == args[0] and i.began >= began
-    ]  # fmt: skip
+    candidates = [i for i in evidence.view.incidents if i.subject == args[0] and i.began >= began]
     return candidates[-1] if candidates else None
 
 
@@ -302,9 +286,7 @@ def time_to_rejoin(evidence: Evidence, args: Args) -> MeasuredValue:
 
 
 def ring_changes(evidence: Evidence, _args: Args) -> MeasuredValue:
-    since = evidence.since
-    count = since.counts["ring-changes"]
-    return MeasuredValue(float(count), since.facts, REPORTS, since.last.get("ring-changes"))
+    return evidence.since.category_count("ring-changes")
 
 
 def messages_per_node(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -316,9 +298,7 @@ def messages_per_node(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def event_loop_lag(evidence: Evidence, _args: Args) -> MeasuredValue:
-    if not evidence.since.pulses_us:
-        return UNKNOWN
-    return MeasuredValue(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
+    return _measured_or_unknown(evidence.since.lag_us / 1e3, len(evidence.since.pulses_us), "nodes")
 
 
 # --- processes: nodes, masters, rooms --------------------------------------------------------------
@@ -337,9 +317,7 @@ def masters(evidence: Evidence, _args: Args) -> MeasuredValue:
     reports.
     """
     observers = live_observers(evidence.view.nodes, evidence.now)
-    if not observers:
-        return UNKNOWN
-    return MeasuredValue(float(len(leaders(evidence.view, evidence.now))), len(observers), "nodes")
+    return _measured_or_unknown(len(leaders(evidence.view, evidence.now)), len(observers), "nodes")
 
 
 def split_brain_time(evidence: Evidence, _args: Args) -> MeasuredValue:
@@ -372,40 +350,29 @@ def discarded_writes(evidence: Evidence, _args: Args) -> MeasuredValue:
 
 
 def longest_queue(evidence: Evidence, _args: Args) -> MeasuredValue:
-    observers = live_observers(evidence.view.nodes, evidence.now)
-    if not observers:
-        return UNKNOWN
-    longest = max(evidence.view.nodes[name].queue for name in observers)
-    return MeasuredValue(float(longest), len(observers), "nodes")
+    lengths = [node.queue for node in _reporting_nodes(evidence)]
+    return _measured_or_unknown(max(lengths, default=0), len(lengths), "nodes")
 
 
 def rooms(evidence: Evidence, _args: Args) -> MeasuredValue:
     total = check_rooms(evidence.view, evidence.now).total
-    return MeasuredValue(float(total), total, "rooms") if total else UNKNOWN
+    return _measured_or_unknown(total, total, "rooms")
 
 
 def rooms_served(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
-    if not status.total:
-        return UNKNOWN
     unhealthy = len(status.duplicated) + len(status.failed) + len(status.waiting)
-    return MeasuredValue(float(status.total - unhealthy), status.total, "rooms")
+    return _measured_or_unknown(status.total - unhealthy, status.total, "rooms")
 
 
 def rooms_unserved(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
-    if not status.total:
-        return UNKNOWN
-    return MeasuredValue(float(len(status.waiting) + len(status.failed)), status.total, "rooms")
+    return _measured_or_unknown(len(status.waiting) + len(status.failed), status.total, "rooms")
 
 
 def rooms_on_multiple_nodes(evidence: Evidence, _args: Args) -> MeasuredValue:
     status = check_rooms(evidence.view, evidence.now)
-    return (
-        MeasuredValue(float(len(status.duplicated)), status.total, "rooms")
-        if status.total
-        else UNKNOWN
-    )
+    return _measured_or_unknown(len(status.duplicated), status.total, "rooms")
 
 
 def rooms_on_node(evidence: Evidence, args: Args) -> MeasuredValue:
@@ -433,11 +400,7 @@ def longest_room_restart(evidence: Evidence, _args: Args) -> MeasuredValue:
     room served requests.
     """
     durations_us = evidence.since.restarts_us
-    return (
-        MeasuredValue(max(durations_us) / 1e3, len(durations_us), "restarts")
-        if durations_us
-        else UNKNOWN
-    )
+    return _measured_or_unknown(max(durations_us, default=0) / 1e3, len(durations_us), "restarts")
 
 
 def quiz_answers_in_room(evidence: Evidence, args: Args) -> MeasuredValue:

@@ -191,7 +191,7 @@ class RecordedBackend:
         )
         # Slides that a truncated recording lacks might have been lost, so a check must report them.
         self.missing = frozenset() if recording.cut_off else absent
-        self.warning = self._describe_gaps(records, len(absent))
+        self.warning = self._describe_gaps(len(absent))
         self._visit = SlideVisit("", recording.begin_us, recording.first, 0, "", [], [])
         self._pending_actions: list[RecordedAction] = []
         self._t = recording.begin_us
@@ -199,7 +199,7 @@ class RecordedBackend:
         self._current_action: RecordedAction | None = None
         """The action that is being replayed."""
 
-    def _describe_gaps(self, records: dict[str, PairRecord], missing_slides: int) -> str:
+    def _describe_gaps(self, missing_slides: int) -> str:
         """Return a warning that lists the slides and experiments that are missing from the
         recording.
 
@@ -209,19 +209,14 @@ class RecordedBackend:
         shown = sum(not slide.skipped for slide in self._deck.slides)
         problems: list[str] = []
         if self.recording.cut_off:
-            being_written = self.recording.being_written
-            problems.append(
-                "the recording is still being written"
-                if being_written
-                else "the recording is truncated"
-            )
+            state = "still being written" if self.recording.being_written else "truncated"
+            problems.append(f"the recording is {state}")
         elif self.recording.error:
             problems.append(self.recording.error)
         if missing_slides:
             problems.append(f"{missing_slides} of the deck's {shown} slides are missing")
-        if names - set(records):
+        if count := len(names - set(self._records)):
             results_name = experiment_results_path(self.recording.path).name
-            count = len(names - set(records))
             problems.append(
                 f"{count} of {len(names)} experiment results are missing from {results_name}"
             )
@@ -340,8 +335,7 @@ class RecordedBackend:
     def skip(self, act: Act) -> None:
         if self._is_unrecorded_audit(act):
             return
-        recorded = self._find_action(act)
-        self._pending_actions.remove(recorded)
+        recorded = self._take_recorded_action(act)
         self._t = max(self._t, recorded.done_t or recorded.t)
 
     async def perform(self, act: Act, progress: Progress) -> ActResult:
@@ -357,8 +351,7 @@ class RecordedBackend:
             return ActResult(f"ran both variants of {record.name}", record)
         if self._is_unrecorded_audit(act):
             return ActResult("skipped an audit that is not in the recording")
-        recorded = self._find_action(act)
-        self._pending_actions.remove(recorded)
+        recorded = self._take_recorded_action(act)
         self._t = max(self._t, recorded.t)
         progress(recorded.label)
         self._current_action = recorded
@@ -371,9 +364,10 @@ class RecordedBackend:
         self._t = max(self._t, recorded.done_t)
         return ActResult(f"{recorded.label}, as recorded")
 
-    def _find_action(self, action: Act) -> RecordedAction:
+    def _take_recorded_action(self, action: Act) -> RecordedAction:
         for recorded in self._pending_actions:
             if recorded.label == action.command_text:
+                self._pending_actions.remove(recorded)
                 return recorded
         raise TalkBackendError(
             f"the recording of this slide does not include the step “{action.command_text}”; rehearse the talk again"
@@ -396,12 +390,8 @@ def open_recording(path: Path, deck: Deck, *, real_time: bool = True) -> Recorde
             raise TalkBackendError(
                 f"{path} is not a rehearsal recording, because it contains no slides; {REHEARSE_HINT}"
             )
-        backend = RecordedBackend(
-            recording,
-            deck,
-            load_experiment_results(experiment_results_path(path)),
-            real_time=real_time,
-        )
+        records = load_experiment_results(experiment_results_path(path))
+        backend = RecordedBackend(recording, deck, records, real_time=real_time)
         if not backend.recorded_slide_count:
             raise TalkBackendError(
                 f"{path} is a rehearsal of another deck; it contains none of this deck's slides"

@@ -21,7 +21,7 @@ from cluster.sim.interactive.manual_faults import FaultRefusedError
 from cluster.sim.interactive.session import WORKLOAD_START_US, WatchedWorld
 from cluster.sim.simulator import START
 from cluster.store.ring import build_layout
-from cluster.values.faults import ORDERS, FaultOrder, parse_delay_ms, parse_loss_percent
+from cluster.values.faults import ORDERS, parse_delay_ms, parse_loss_percent
 from cluster.values.members import NodeId
 from cluster.values.rooms import Keep
 from cluster.values.steps import STEP_SYNTAX, parse_step
@@ -135,31 +135,30 @@ class SimulatedBackend:
         if watched is None:
             raise TalkBackendError("this slide has no cluster; add a `start` line to its first cue")
         act = replace(act, args=tuple(self._resolve_node(watched, arg) for arg in act.args))
-        match act.verb:
+        return ActResult(self._perform_action(watched, act))
+
+    def _perform_action(self, world: AuditedSimulation, action: Act) -> str:
+        args = action.args
+        match action.verb:
             case "put":
-                return ActResult(self._write_answers(watched, int(act.args[0])))
+                return self._write_answers(world, int(args[0]))
             case "audit":
-                return ActResult(self._audit_writes(watched))
+                return self._audit_writes(world)
             case "fill":
-                return ActResult(self._fill_room(watched, *act.args))
+                return self._fill_room(world, *args)
             case "count":
-                return ActResult(self._count_room_answers(watched, act.args[0]))
+                return self._count_room_answers(world, args[0])
             case "crash":
-                watched.players.crash_room(act.args[0])
-                return ActResult(f"crashed {act.args[0]}")
+                world.players.crash_room(args[0])
+                return f"crashed {args[0]}"
             case "lose":
-                return ActResult(
-                    self._inject_fault(watched, "lose", str(parse_loss_percent(act.args[0])))
-                )
+                return self._act(world, ManualFault("lose", str(parse_loss_percent(args[0]))))
             case "slow":
-                name, time = act.args
-                return ActResult(
-                    self._inject_fault(watched, "slow", f"{name},{parse_delay_ms(time)}")
-                )
+                return self._act(world, ManualFault("slow", f"{args[0]},{parse_delay_ms(args[1])}"))
             case verb if verb in STEP_SYNTAX:
-                return ActResult(self._act(watched, parse_step(act.command_text)))
+                return self._act(world, parse_step(action.command_text))
             case verb if verb in ORDERS:
-                return ActResult(self._inject_fault(watched, ORDERS[verb], ",".join(act.args)))
+                return self._act(world, ManualFault(ORDERS[verb], ",".join(args)))
             case verb:
                 raise TalkBackendError(f"a simulated cluster does not support {verb}")
 
@@ -174,9 +173,6 @@ class SimulatedBackend:
         if not self._master:
             raise TalkBackendError("no node is currently the master; specify a node, such as n1")
         return self._master
-
-    def _inject_fault(self, world: WatchedWorld, verb: FaultOrder, subject: str) -> str:
-        return self._act(world, ManualFault(verb, subject))
 
     def _act(self, world: WatchedWorld, action: UserAction) -> str:
         try:

@@ -117,9 +117,7 @@ def connection_from_url(address: str) -> PresenterConnection:
     """
     try:
         parts = urlsplit(address if "://" in address else f"http://{address}")
-        has_host = (
-            bool(parts.hostname) and parts.port != 0
-        )  # Reading the port can raise ValueError.
+        has_host = bool(parts.hostname) and parts.port != 0  # `port` can raise ValueError.
     except ValueError:
         raise NotesError(URL_REQUIRED) from None
     if not has_host or parts.scheme not in ("http", "https") or "token=" not in parts.query:

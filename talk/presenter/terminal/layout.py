@@ -56,11 +56,7 @@ def _paint_wide_layout(painter: PresenterPainter) -> None:
     painter.draw_horizontal_rule(1)
     frame.text(1, 2, "NOTES", "muted")
     painter.draw_lines(
-        left,
-        3,
-        bottom,
-        painter.note_rows(column),
-        overflow_label=", ↓ scrolls" if not painter.ascii else "",
+        left, 3, bottom, painter.note_rows(column), overflow_label=painter.scroll_hint
     )
     placeholder: list[Runs] = [[("none on this slide", "muted")]]
     step = f", step {moment.step} of {moment.steps}" if moment.steps else ""
@@ -118,28 +114,23 @@ def _paint_narrow_layout(painter: PresenterPainter) -> None:
     )
     claims_at = height - below - shown - 1
     cues_at = claims_at - cues - 1
-    painter.draw_lines(
-        3, 1, cues_at, notes, overflow_label=", ↓ scrolls" if not painter.ascii else ""
-    )
+    painter.draw_lines(3, 1, cues_at, notes, overflow_label=painter.scroll_hint)
     painter.draw_horizontal_rule(cues_at)
     placeholder: list[Runs] = [[("no cues on this slide", "muted")]]
     painter.draw_lines(3, cues_at + 1, claims_at, painter.cue_rows(width - 5, cues) or placeholder)
     painter.draw_horizontal_rule(claims_at)
     painter.draw_lines(3, claims_at + 1, height - below, claims)
-    if short:
-        painter.draw_status_line(height - 2)
-        painter.draw_footer()
-        return
     next_slide = moment.next_slide
-    if next_slide is not None:
+    if next_slide is not None and not short:
         live = f" (live: {next_slide.live})" if next_slide.live else ""
         after = frame.text(
             1, height - 5, f"next     {next_slide.position or next_slide.number}  ", "muted"
         )
         frame.text(after, height - 5, truncate_to_width(next_slide.title + live, width - after - 2))
-    if moment.states:
+    if moment.states and not short:
         frame.right(width - 2, height - 5, ", ".join(moment.states), "suspect")
-    painter.draw_schedule_status(height - 4)
+    if not short:
+        painter.draw_schedule_status(height - 4)
     painter.draw_status_line(height - 2)
     painter.draw_footer()
 

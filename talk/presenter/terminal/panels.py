@@ -8,30 +8,29 @@ from typing import Final
 
 from msgspec import Struct
 
+from talk.pictures.tiles import TextAndStyle
 from talk.presenter.key_presses import KEY_ROLE, wrap_note
 from talk.presenter.model import (
     Against,
-    ClaimLine,
     LineState,
     PresenterMoment,
     Programme,
     SlideOverviewEntry,
+    StepLine,
     TalkClocks,
 )
-from talk.presenter.model import StepLine as ModelLine
 from talk.stage.claims import ASCII_MARKS, MARKS, ROLES
-from tui.draw.frame import Frame
-from tui.draw.frame import StyledText as Runs
+from tui.draw.frame import Frame, StyledText
 from tui.draw.panel import fit
 from tui.glyphs import GlyphSet
-from tui.view.format import elapsed
+from tui.view.format import counted, elapsed
 from tui.view.text_width import text_width
 
 LATE_S: Final = 120
 """Seconds behind schedule above which the delay is displayed as an error instead of a warning."""
 
 
-def describe_pace(clock: TalkClocks, *, verbose: bool) -> tuple[str, str]:
+def describe_pace(clock: TalkClocks, *, verbose: bool) -> TextAndStyle:
     """Return the text and style role that show how far the talk is ahead of or behind schedule."""
     against: Against = clock.baseline
     if not against:
@@ -148,6 +147,7 @@ class PresenterPainter:
         self.programme, self.moment, self.state = programme, moment, state
         self.frame = Frame(width, height)
         self.ascii = state.glyphs == "ascii"
+        self.scroll_hint = "" if self.ascii else ", ↓ scrolls"
 
     # --- sections --------------------------------------------------------------------------------
 
@@ -155,7 +155,7 @@ class PresenterPainter:
         self.frame.text(1, y, ("-" if self.ascii else "─") * (self.frame.width - 2), "rule")
 
     def draw_lines(
-        self, x: int, y: int, end_y: int, lines: Sequence[Runs], *, overflow_label: str = ""
+        self, x: int, y: int, end_y: int, lines: Sequence[StyledText], *, overflow_label: str = ""
     ) -> int:
         """Draw lines from row `y` up to row `end_y`, and return the next free row. If some lines
         don't fit, the last row shows how many were omitted.
@@ -197,27 +197,22 @@ class PresenterPainter:
         x = width - 1 - sum(len(text) for text, _ in parts) - 3 * (len(parts) - 1)
         number = f" {moment.position or moment.number}  "
         after = self.frame.text(0, 0, number, "accent")
-        self.frame.text(
-            after,
-            0,
-            truncate_to_width(moment.title or "(no title)", x - after - 2),
-            "title",
-            bold=True,
-        )
+        title = truncate_to_width(moment.title or "(no title)", x - after - 2)
+        self.frame.text(after, 0, title, "title", bold=True)
         for text, role in parts:
             x = self.frame.text(x, 0, text, role) + 3
 
-    def note_rows(self, width: int) -> list[Runs]:
+    def note_rows(self, width: int) -> list[StyledText]:
         if not self.moment.notes:
             return [[("no notes for this slide", "muted")]]
-        rows: list[Runs] = []
+        rows: list[StyledText] = []
         for paragraph in self.moment.notes:
             if rows:
                 rows.append([])
             rows += wrap_note(paragraph, width)
         return rows[min(self.state.scroll, max(0, len(rows) - 1)) :]
 
-    def cue_rows(self, width: int, rows: int) -> list[Runs]:
+    def cue_rows(self, width: int, rows: int) -> list[StyledText]:
         cues = self.moment.cues
         current = next(
             (n for n, line in enumerate(cues) if line.state in ("now", "late", "next")), 0
@@ -231,7 +226,7 @@ class PresenterPainter:
             shown[-1] = [(f"… {len(cues) - last + 1} more", "muted")]
         return shown
 
-    def _cue_row(self, line: ModelLine, width: int) -> Runs:
+    def _cue_row(self, line: StepLine, width: int) -> StyledText:
         mark = (CUE_ASCII if self.ascii else CUE_MARKS)[line.state]
         role = CUE_ROLES[line.state]
         when = elapsed(int(line.at_s)) if line.at_s >= 0 else line.state
@@ -243,45 +238,31 @@ class PresenterPainter:
         pad = " " * max(1, width - 9 - len(text) - len(label))
         return [(f"{mark} ", role), (f"{when:<7}", "muted"), (text + pad, lead), (label, role)]
 
-    def claim_rows(self, width: int, *, show_timings: bool = True) -> list[Runs]:
+    def claim_rows(self, width: int, *, show_timings: bool = True) -> list[StyledText]:
         """Return rows of text that list the slide's claims and their measured values.
 
         If `show_timings` is set, also show how long each claim took to become true in rehearsals.
         """
-        rows: list[Runs] = []
-        for claim in self.moment.claims:
-            rows += self._claim_rows(claim, width, show_timings=show_timings)
-        return rows
-
-    def _claim_rows(self, claim: ClaimLine, width: int, *, show_timings: bool) -> list[Runs]:
-        mark = (ASCII_MARKS if self.ascii else MARKS)[claim.state]
-        role = ROLES[claim.state]
+        rows: list[StyledText] = []
         available = width - 2
-        if len(claim.text) + len(claim.found) + 2 <= available:
-            gap = " " * (available - len(claim.text) - len(claim.found))
-            rows: list[Runs] = [[(f"{mark} ", role), (claim.text + gap, ""), (claim.found, role)]]
-        else:
-            rows = [
-                [(f"{mark} ", role), (truncate_to_width(claim.text, available), "")],
-                [("  " + truncate_to_width(claim.found, available).rjust(available), role)],
-            ]
-        if show_timings and claim.usual_s:
-            durations = " ".join(f"{seconds:.2f}" for seconds in claim.usual_s)
-            rows.append(
-                [
-                    (
-                        truncate_to_width(
-                            f"  last {len(claim.usual_s)} rehearsals  {durations} s", width
-                        ),
-                        "muted",
-                    )
-                ]
-            )
+        for claim in self.moment.claims:
+            mark, role = (ASCII_MARKS if self.ascii else MARKS)[claim.state], ROLES[claim.state]
+            if len(claim.text) + len(claim.found) + 2 <= available:
+                text = claim.text.ljust(available - len(claim.found))
+                rows.append([(f"{mark} ", role), (text, ""), (claim.found, role)])
+            else:
+                value = truncate_to_width(claim.found, available).rjust(available)
+                rows.append([(f"{mark} ", role), (truncate_to_width(claim.text, available), "")])
+                rows.append([(f"  {value}", role)])
+            if show_timings and claim.usual_s:
+                durations = " ".join(f"{seconds:.2f}" for seconds in claim.usual_s)
+                text = f"  last {len(claim.usual_s)} rehearsals  {durations} s"
+                rows.append([(truncate_to_width(text, width), "muted")])
         return rows
 
-    def slide_rows(self, width: int) -> list[Runs]:
+    def slide_rows(self, width: int) -> list[StyledText]:
         """Return the rows for the slide's text, including text that isn't revealed yet."""
-        rows: list[Runs] = []
+        rows: list[StyledText] = []
         for slide_line in self.moment.words:
             text = slide_line.text if slide_line.shown else f"{slide_line.text} (hidden)"
             rows += [[(line, "" if slide_line.shown else "faint")] for line in wrap(text, width)]
@@ -295,11 +276,13 @@ class PresenterPainter:
             )
         return rows
 
-    def next_slide_rows(self, width: int) -> list[Runs]:
+    def next_slide_rows(self, width: int) -> list[StyledText]:
         next_slide = self.moment.next_slide
         if next_slide is None:
             return [[("this is the last slide", "muted")]]
-        rows: list[Runs] = [[(truncate_to_width(next_slide.title or "(no title)", width), "title")]]
+        rows: list[StyledText] = [
+            [(truncate_to_width(next_slide.title or "(no title)", width), "title")]
+        ]
         if next_slide.live or next_slide.begins:
             live = f"live: {next_slide.live}" if next_slide.live else ""
             begins = f"on entry: {next_slide.begins}" if next_slide.begins else ""
@@ -337,11 +320,7 @@ class PresenterPainter:
             x = self.frame.text(x, y, "… ", "muted")
         for index in range(first, last):
             card = cards[index]
-            spent = (
-                self.moment.spent_s[card.number - 1]
-                if card.number <= len(self.moment.spent_s)
-                else 0
-            )
+            spent = card.number <= len(self.moment.spent_s) and self.moment.spent_s[card.number - 1]
             is_current = index == here
             text = f"{card_label(card):>{cells[index] - 1}}"
             role = "title" if is_current else "alive" if spent else "accent" if card.live else ""
@@ -375,9 +354,8 @@ class PresenterPainter:
 
     def draw_footer(self) -> None:
         y, width = self.frame.height - 1, self.frame.width
-        views = "view" if self.moment.viewers == 1 else "views"
         connected = " connected" if width >= WIDE[0] else ""
-        views = f"{self.moment.viewers} {views}{connected}"
+        views = counted(self.moment.viewers, "view") + connected
         label = "not connected" if self.state.disconnect_reason else views
         x = 1
         for key, description in KEYS:

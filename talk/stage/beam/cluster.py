@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Awaitable
+from operator import itemgetter
 from pathlib import Path
 from time import monotonic, time_ns
 from typing import Final, TypeVar
@@ -37,7 +38,7 @@ NOTICED_US: Final = 30_000_000
 """Timeout for peers to detect a killed node, in microseconds. Detection normally takes
 milliseconds.
 """
-_Answer = TypeVar("_Answer")
+_Result = TypeVar("_Result")
 
 
 class BeamError(Exception):
@@ -106,7 +107,7 @@ class BeamCluster:
         self.error_message = ""
         """The reason why the nodes are unavailable or the recording is used instead."""
         self._paced = real_time
-        self._tape = recording_path
+        self._recording_path = recording_path
         self._recording: BeamRecording | None = None
         self._invocation_counts: dict[str, int] = {}
         self._now = 0
@@ -172,8 +173,8 @@ class BeamCluster:
             self._start_replay()
 
     async def _await_with_timeout(
-        self, seconds: float, awaitable: Awaitable[_Answer], *, is_prefetch: bool = False
-    ) -> _Answer:
+        self, seconds: float, awaitable: Awaitable[_Result], *, is_prefetch: bool = False
+    ) -> _Result:
         """Wait for a result, and raise `TimeoutError` after `seconds`. The timeout is longer on a
         slow machine.
 
@@ -214,9 +215,11 @@ class BeamCluster:
         """
         if self._recording is None:
             try:
-                self._recording = BeamRecording(read_file(self._tape, TAPE_BYTES_MAX).decode())
+                self._recording = BeamRecording(
+                    read_file(self._recording_path, TAPE_BYTES_MAX).decode()
+                )
             except (OSError, ValueError) as error:
-                raise BeamError(f"{self._tape.name}: {error}") from None
+                raise BeamError(f"{self._recording_path.name}: {error}") from None
         time = self._invocation_counts.get(command, 0)
         self._invocation_counts[command] = time + 1
         lines = self._recording.output_of(command, time)
@@ -225,7 +228,7 @@ class BeamCluster:
         now = self.now
         # The players' totals of an earlier command would make the counters run backwards.
         pending = (each for each in self._inbox if not each[1].startswith("load "))
-        ahead = sorted((*pending, *((now + at, line) for at, line in lines)), key=_timestamp)
+        ahead = sorted((*pending, *((now + at, line) for at, line in lines)), key=itemgetter(0))
         self._inbox = deque(ahead)
         return lines
 
@@ -235,9 +238,6 @@ class BeamCluster:
         self._exited |= line == ENDED
         if line.startswith("up ") or self._exited:
             self._up.set()
-        self._resolve_response(line)
-
-    def _resolve_response(self, line: str) -> None:
         done = line.startswith(("did ", "cannot ")) or line == ENDED
         if done and self._response is not None and not self._response.done():
             self._response.set_result(line)
@@ -337,7 +337,3 @@ class BeamCluster:
         nodes, self._nodes = self._nodes, None
         if nodes is not None:
             await nodes.end()
-
-
-def _timestamp(timed_line: Timed) -> int:
-    return timed_line[0]

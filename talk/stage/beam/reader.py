@@ -208,15 +208,10 @@ class BeamOutputParser:
     def _on_rooms_listed(self, name: NodeId, rooms: frozenset[str], at_us: int) -> list[Fact]:
         before = self._rooms_by_node.get(name, frozenset())
         self._rooms_by_node[name] = rooms
-        elsewhere = {
-            room
-            for other, node_rooms in self._rooms_by_node.items()
-            if other != name
-            for room in node_rooms
-        }
+        running = {room for node_rooms in self._rooms_by_node.values() for room in node_rooms}
         facts: list[Fact] = []
         for room in sorted(before - rooms):
-            if room in elsewhere:
+            if room in running:  # Another node still runs the room.
                 facts.append(self._room_exited_fact(name, room, "lost", at_us))
             else:
                 self._crashed_at[name, room] = at_us

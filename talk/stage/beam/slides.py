@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Coroutine
+from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from talk.deck.model import Deck, Slide, diagrams_of, is_in_main_sequence, slide_actions
@@ -38,14 +39,9 @@ class BeamSlideController:
     """
 
     def __init__(self, deck: Deck, *, use_real_nodes: bool, real_time: bool) -> None:
-        self._earlier = BeamCluster(use_real_nodes=use_real_nodes, real_time=real_time)
-        self._timed = BeamCluster(use_real_nodes=use_real_nodes, real_time=real_time)
-        self._final = BeamCluster(
-            use_real_nodes=use_real_nodes,
-            real_time=real_time,
-            recording_path=RECORDED_FINAL,
-            final=True,
-        )
+        new_cluster = partial(BeamCluster, use_real_nodes=use_real_nodes, real_time=real_time)
+        self._earlier, self._timed = new_cluster(), new_cluster()
+        self._final = new_cluster(recording_path=RECORDED_FINAL, final=True)
         self.cluster = self._earlier
         """The nodes of the current slide."""
         self.is_restarting = False
@@ -164,27 +160,19 @@ class BeamSlideController:
         """Advance the virtual clock until the other nodes consider the paused node disconnected."""
         self._timed.pass_time(ENDS_US)
 
-    def _enqueue_task(
-        self, cluster: BeamCluster, work: Callable[[], Coroutine[None, None, None]]
-    ) -> None:
+    def _enqueue_task(self, cluster: BeamCluster, work: Callable[[], Awaitable[None]]) -> None:
+        """Run `work` after the cluster's previous task. Store any error for the diagram to display."""
         previous = self._tasks.get(cluster)
-        self._tasks[cluster] = asyncio.create_task(self._run_after(cluster, previous, work))
 
-    async def _run_after(
-        self,
-        cluster: BeamCluster,
-        previous_task: asyncio.Task[None] | None,
-        work: Callable[[], Coroutine[None, None, None]],
-    ) -> None:
-        """Run `work` after the task `previous_task` has finished. Store any error for the diagram to
-        display.
-        """
-        if previous_task is not None:
-            await asyncio.gather(previous_task, return_exceptions=True)
-        try:
-            await work()
-        except (BeamError, OSError) as error:
-            cluster.error_message = str(error)
+        async def run() -> None:
+            if previous is not None:
+                await asyncio.gather(previous, return_exceptions=True)
+            try:
+                await work()
+            except (BeamError, OSError) as error:
+                cluster.error_message = str(error)
+
+        self._tasks[cluster] = asyncio.create_task(run())
 
     async def stop(self) -> None:
         for task in self._tasks.values():

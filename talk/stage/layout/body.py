@@ -209,7 +209,7 @@ def _paint_diagram(frame: Frame, stage: StageScene, diagram: Diagram, box: Box) 
         picture = message_frame(f"{stage.preparing}…", box.width, box.height)
     else:
         playing = replace(stage.playing, parts=stage.parts, part=stage.part, bars=claim_bars(stage))
-        claimed = any(judgement.claim.pair for judgement in stage.results)
+        claimed = any(result.claim.pair for result in stage.results)
         picture = render_diagram(
             diagram, stage.scene, playing, box.width, box.height, hide_failures=claimed
         )

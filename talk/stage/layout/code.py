@@ -35,21 +35,17 @@ def lay_out_code(block: Block, step: int, width: int, *, padded: bool = False) -
         is_lit = emphasised is not None and number in emphasised
         is_dimmed = emphasised is not None and not is_lit
         background = HIGHLIGHT_BACKGROUND if is_lit else BACKGROUND
+        mark = Span((HIGHLIGHT_MARK if is_lit else "").ljust(margin), Ink("accent", background))
         for index, row in enumerate(_wrap_code(line, code_width)):
             label = f"{number} " if gutter and not index else ""
-            rows.append(
-                [
-                    Span(
-                        (HIGHLIGHT_MARK if is_lit else "").ljust(margin), Ink("accent", background)
-                    ),
-                    Span(label.rjust(gutter), Ink("title" if is_lit else "faint", background)),
-                    *(
-                        Span(text, Ink("faint" if is_dimmed else ink.fg, background, is_lit))
-                        for text, ink in row
-                    ),
-                    Span(" " * (code_width - line_width(row) + margin), Ink(bg=background)),
-                ]
-            )
+            spans = [
+                mark,
+                Span(label.rjust(gutter), Ink("title" if is_lit else "faint", background)),
+            ]
+            for text, ink in row:
+                spans.append(Span(text, Ink("faint" if is_dimmed else ink.fg, background, is_lit)))
+            fill = Span(" " * (code_width - line_width(row) + margin), Ink(bg=background))
+            rows.append([*spans, fill])
     padding = [[Span(" " * block_width(rows), Ink(bg=BACKGROUND))]] if padded else []
     return [*padding, *rows, *padding]
 

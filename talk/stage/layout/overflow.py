@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
+from itertools import product
 from typing import Final
 
 from cluster.config import SECOND
@@ -56,14 +57,11 @@ def find_overflow(
 
 
 def _diagram_caption_pairs(slide: Slide) -> Iterator[tuple[Diagram | None, Say | None]]:
-    """Yield every combination of a slide's diagrams and captions, including combinations that never
+    """Return every combination of a slide's diagrams and captions, including combinations that never
     occur during the talk.
     """
-    captions = [step for cue in slide.cues for step in cue.steps if isinstance(step, Say)]
     no_diagram = (None,) if slide.alternates_code or not slide.diagrams else ()
-    for live in (*no_diagram, *diagrams_of(slide)):
-        for caption in captions or (None,):
-            yield live, caption
+    return product((*no_diagram, *diagrams_of(slide)), slide.cue_steps(Say) or (None,))
 
 
 def _fully_revealed_scene(
@@ -115,8 +113,8 @@ def _expected_text_parts(stage: StageScene, caption: Say | None) -> Iterator[Ove
     for block in stage.blocks if stage.live is None or stage.live.place != "whole" else ():
         kind = "item" if block.kind == "number" else block.kind
         yield block.line, f"this {kind}", _split_words(block_texts(block))
-    for judgement in listed_claims(stage):
-        yield judgement.claim.line, "this claim", _split_words([judgement.text])
+    for result in listed_claims(stage):
+        yield result.claim.line, "this claim", _split_words([result.text])
     if caption is not None:
         yield caption.line, "this caption", _split_words([caption.text])
 

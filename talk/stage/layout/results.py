@@ -38,10 +38,10 @@ def listed_claims(stage: StageScene) -> list[ClaimResult]:
     if stage.live is None and stage.slide.alternates_code:
         return []
     return [
-        judgement
-        for judgement in stage.results
-        if judgement.state in ("broken", "unknown")
-        or not (judgement.claim.pair or shows_claims_as_bars(stage))
+        result
+        for result in stage.results
+        if result.state in ("broken", "unknown")
+        or not (result.claim.pair or shows_claims_as_bars(stage))
     ]
 
 
@@ -51,13 +51,13 @@ def claim_bars(stage: StageScene) -> tuple[Bar, ...]:
     """
     return tuple(
         Bar(
-            judgement.text,
-            judgement.measured.value if judgement.measured and judgement.measured.total else None,
-            judgement.unit,
+            result.text,
+            result.measured.value if result.measured and result.measured.total else None,
+            result.unit,
             BEAM_ROLE if predicate.beam else MODEL_ROLE,
         )
-        for judgement in stage.results
-        if (predicate := judgement.claim.predicate) is not None
+        for result in stage.results
+        if (predicate := result.claim.predicate) is not None
     )
 
 
@@ -73,21 +73,21 @@ def lay_out_claims(
     claims = listed_claims(stage)
     omitted = max(0, len(claims) - limit)
     if omitted:
-        claims = sorted(claims, key=lambda judgement: _URGENCY[judgement.state])[:limit]
-    text_column = max((text_width(judgement.text) for judgement in claims), default=0)
+        claims = sorted(claims, key=lambda result: _URGENCY[result.state])[:limit]
+    text_column = max((text_width(result.text) for result in claims), default=0)
     is_table = not stacked and text_column + 4 + VALUE_MIN <= width
     value_max = width - 2 - (text_column + 2 if is_table else 0)
-    values = [_format_value(judgement, stage.scene.now, value_max) for judgement in claims]
+    values = [_format_value(result, stage.scene.now, value_max) for result in claims]
     value_column = max([VALUE_WIDTH, *map(text_width, values)])
     lines: list[Line] = []
-    for judgement, value in zip(claims, values, strict=True):
-        ink = Ink(role_of(judgement), bold=True)
-        mark = Span(mark_of(judgement, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
+    for result, value in zip(claims, values, strict=True):
+        ink = Ink(role_of(result), bold=True)
+        mark = Span(mark_of(result, ascii_only=stage.scene.glyphs == "ascii") + " ", ink)
         if is_table:
-            text = Span(pad_to_width(judgement.text, text_column + 2), Ink("title"))
+            text = Span(pad_to_width(result.text, text_column + 2), Ink("title"))
             lines.append([mark, text, Span(value, ink)])
         else:
-            lines.append([mark, Span(fit(judgement.text, width - 2), Ink("title"))])
+            lines.append([mark, Span(fit(result.text, width - 2), Ink("title"))])
             lines.append([Span("  " + value, ink)])
     if omitted:
         lines.append([Span(f"  and {omitted} more", Ink("muted"))])
@@ -101,7 +101,7 @@ def _format_value(result: ClaimResult, now: int, width: int) -> str:
     short = format_short_value(result)
     if result.state == "pending":
         return first_fitting([full, short and f"{short} so far"], width) or fit("waiting", width)
-    is_predicted = result.claim.predicted and result.state == "held"
+    is_predicted = result.is_predicted_failure
     variants = [full, f"{short}, as predicted" if short and is_predicted else short, short]
     if short and _should_hide_details(result):
         variants = variants[1:]
