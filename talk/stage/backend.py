@@ -19,8 +19,6 @@ from tui.view.model import ClusterView
 
 Progress = Callable[[str], None]
 """A callback that receives short progress messages for the presenter."""
-ActionSummary = str
-"""A past-tense description of what an action did to the cluster."""
 AwaitedActionText = str
 IsNewCluster = bool
 SlowdownFactor = float
