@@ -22,10 +22,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
 from math import inf
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec import Struct
 
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from tui.engines.errors import PollError
 
@@ -513,13 +514,6 @@ class Poller(Generic[Reply]):
             endpoint._task = None
         await cancel_and_wait(*tasks)
         await asyncio.gather(*(e._client.close() for e in endpoints if e._client is not None))
-
-
-async def cancel_and_wait(*tasks: asyncio.Future[Any] | None) -> None:
-    """Cancel the tasks that exist, wait until they have ended, and discard their exceptions."""
-    for task in filter(None, tasks):
-        task.cancel()
-    await asyncio.gather(*filter(None, tasks), return_exceptions=True)
 
 
 def _now() -> float:

@@ -19,9 +19,9 @@ from importlib.util import find_spec
 from typing import Any, Final, NamedTuple
 
 from cluster.client.connections import open_streams
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from tui.engines.errors import PollError
-from tui.engines.poller import cancel_and_wait
 from tui.engines.registry import EngineError
 
 if find_spec("cassandra") is None:

@@ -20,6 +20,7 @@ from urllib.parse import quote
 from msgspec.json import decode
 
 from cluster.runtime import clock
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address, NodeId
 from cluster.values.observed import PeerTraffic, SkippedCheck
 from tui.engines.couchdb.copies import ReplicaState, Shard
@@ -41,7 +42,7 @@ from tui.engines.couchdb.replies import (
 from tui.engines.couchdb.shard_maps import RANGE, ShardMap, ShardMaps, parse_shard_map
 from tui.engines.errors import PollError, SystemWording
 from tui.engines.http import Decoded, HttpClient
-from tui.engines.poller import Endpoint, cancel_and_wait
+from tui.engines.poller import Endpoint
 
 TERMS: Final = SystemWording("CouchDB node", "couchdb")
 LOCAL: Final = "/_node/_local"

@@ -19,6 +19,7 @@ from typing import Final, Literal
 from msgspec.json import encode
 
 from cluster.runtime import clock
+from cluster.runtime.tasks import cancel_and_wait
 from cluster.values.members import Address
 from cluster.values.snapshot import RingTable
 from tui.engines.errors import PollError, PollErrorKind, SystemWording
@@ -47,7 +48,7 @@ from tui.engines.etcd.replies import (
     read,
 )
 from tui.engines.http import HttpClient, HttpResponse
-from tui.engines.poller import Endpoint, cancel_and_wait
+from tui.engines.poller import Endpoint
 
 TERMS: Final = SystemWording("etcd member", "etcd")
 NO_PATH: Final = "no such path"  # verbatim
