@@ -35,6 +35,7 @@ Flat: TypeAlias = "int | float | Atom | bytes | Bits | Opaque | Identity"
 Parts: TypeAlias = "list[Term] | tuple[Term, ...] | Improper | Map | ErlangRecord"
 Term: TypeAlias = "Flat | Parts"
 """Any Erlang term."""
+TermAndEndOffset: TypeAlias = "tuple[Term, int]"
 
 
 class TermError(Exception):
@@ -219,7 +220,7 @@ FLOAT: Final = Layout(">d")
 FLOAT_TEXT: Final = 31
 
 
-def decode_term(data: bytes, offset: int = 0) -> tuple[Term, int]:
+def decode_term(data: bytes, offset: int = 0) -> TermAndEndOffset:
     """Decode the term at offset `offset`, and return it with its end offset. Raises TermError if it is
     invalid.
     """
@@ -266,7 +267,7 @@ class TermReader:
         """Read the number of elements in a collection, and check that the input is long enough for
         them. `least` is the minimum size of an element in bytes.
         """
-        elements = self.byte() if layout is U8 else self.number(layout)
+        elements = self.number(layout)
         self.parts += elements
         if self.parts > PARTS_MAX or elements * least > len(self.data) - self.at:
             raise TermError("the Erlang term has too many elements")
@@ -356,18 +357,18 @@ class TermReader:
         if not 1 <= words <= REF_WORDS_MAX:
             raise TermError("the reference has an unsupported length")
         node = self.atom()
-        creation_number = self.byte() if creation is U8 else self.number(creation)
+        creation_number = self.number(creation)
         return ErlangRef(node, creation_number, tuple(self.number(U32) for _ in range(words)))
 
     def port(self, number: Layout, creation: Layout) -> Port:
         """Read a port, which consists of a node, an ID and a creation number."""
         node, id_ = self.atom(), self.number(number)
-        return Port(node, id_, self.byte() if creation is U8 else self.number(creation))
+        return Port(node, id_, self.number(creation))
 
     def pid(self, creation: Layout) -> Pid:
         """Read a pid, which consists of a node, an ID, a serial number and a creation number."""
         node, id_, serial = self.atom(), self.number(U32), self.number(U32)
-        return Pid(node, id_, serial, self.byte() if creation is U8 else self.number(creation))
+        return Pid(node, id_, serial, self.number(creation))
 
     def read_closure(self) -> Opaque:
         """Read a closure as opaque bytes. Its leading size field includes the field itself."""

@@ -14,17 +14,19 @@ supervisor starts another child. Only `state_machines` sends a message to any of
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from msgspec import Struct
 
-from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.dist.terms import Pid, Term
 from tui.engines.erlang.elixir.programs import NEWEST_LINKS, QUEUED_CALLS, STARTING_CHILD, SUSPECTS
 from tui.engines.erlang.elixir.remote import Remote
 from tui.engines.erlang.elixir.state_machines import IN_CALL, PostponedCallReader
 from tui.engines.erlang.readers.processes import (
+    Target,
     format_mfa,
     get_registered_name,
+    parse_monitors,
     parse_property_list,
     resolve_initial_call,
 )
@@ -33,8 +35,6 @@ from tui.engines.erlang.rpc.programs import DESCRIBED, MONITORS
 
 POSTPONED_MIN: Final = 10
 """Number of postponed calls from which a state machine counts as hung."""
-Target: TypeAlias = "Pid | tuple[Atom, Atom]"
-"""A process, given by its pid or by its registered name and node."""
 
 
 class BlockedProcess(Struct, frozen=True):
@@ -166,7 +166,7 @@ class BlockedProcessReader:
             return {}
         (monitors,) = await self._remote.lists(MONITORS, 1, Some=[*callers])
         return {
-            caller: tuple(_parse_monitors(items(entries)))
+            caller: tuple(parse_monitors(items(entries)))
             for caller, entries in zip(callers, monitors, strict=False)
         }
 
@@ -190,16 +190,5 @@ def _parse_blocked_candidates(rows: list[Term]) -> Iterator[_BlockedCandidate]:
         match row:
             case ((module, _, _), Pid() as process, tuple() as function):
                 yield _BlockedCandidate(process, module == "supervisor", function)
-            case _:
-                pass
-
-
-def _parse_monitors(entries: list[Term]) -> Iterator[Target]:
-    for entry in entries:
-        match entry:
-            case (_, Pid() as process):
-                yield process
-            case (_, (Atom() as name, Atom() as node)):
-                yield name, node
             case _:
                 pass

@@ -25,6 +25,7 @@ from tui.engines.erlang.readers.libraries import (
     MEMBERS_MAX,
     REGISTRY,
     SUPERVISOR,
+    read_initial_calls,
 )
 from tui.engines.erlang.replies import strip_elixir_prefix
 from tui.engines.erlang.rpc import calls
@@ -106,16 +107,9 @@ async def find_instances(remote: Remote, node: NodeId, registered: Set[str]) -> 
     don't include member lists.
     """
     names = possible_horde_names(registered)[:INSTANCES_MAX]
-    pids = await remote.send_calls([calls.whereis(name) for name in names])
-    local = {
-        name: process
-        for name, process in zip(names, pids, strict=True)
-        if isinstance(process, Pid) and process.node == node
-    }
-    initial_calls = await remote.send_calls([calls.initial_call_of(pid) for pid in local.values()])
     return [
         HordeState(name, process, initial_call == REGISTRY, _has_node_listener(name, registered))
-        for (name, process), initial_call in zip(local.items(), initial_calls, strict=True)
+        for name, process, initial_call in await read_initial_calls(remote.send_calls, node, names)
         if initial_call in (REGISTRY, SUPERVISOR)
     ]
 

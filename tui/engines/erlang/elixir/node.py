@@ -31,7 +31,7 @@ from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.elixir.traffic import read_traffic
 from tui.engines.erlang.readers.libraries import Tracker
 from tui.engines.erlang.readers.processes import CALL_S
-from tui.engines.erlang.replies import atoms
+from tui.engines.erlang.replies import SubjectAndReason, atoms
 from tui.engines.erlang.rpc.calls import PUBSUB_SCOPE, whereis
 from tui.view.format import counted
 
@@ -133,7 +133,7 @@ class ApplicationReader:
             if (job := self._jobs.get(_members_topic(horde_state)))
         )
 
-    def skipped_checks(self) -> Iterator[tuple[str, str]]:
+    def skipped_checks(self) -> Iterator[SubjectAndReason]:
         """Yield a `(subject, reason)` pair for each health check that was skipped because its data
         is unavailable.
         """
@@ -176,7 +176,7 @@ class ApplicationReader:
             reads += [
                 (NAMES_TOPIC, max(state_s, names_s), self._read_names),
                 (PUBSUB_TOPIC, state_s, self._read_pubsubs),
-                (RINGS_TOPIC, state_s, self._read_rings),
+                (RINGS_TOPIC, state_s, lambda: self.rings.read(self._tables)),
             ]
         if peers and (self.trackers or PRESENCES_TOPIC in self._jobs):
             rows_s = rows_to_scan(self.trackers, len(peers) + 1) / PRESENCE_ROWS_PER_S
@@ -264,9 +264,6 @@ class ApplicationReader:
     async def _read_presences(self, peers: frozenset[NodeId]) -> None:
         copies = await read_presences(self._remote, self.trackers, sorted({self._node, *peers}))
         self.presences = Presences(copies, self._clock())
-
-    async def _read_rings(self) -> None:
-        await self.rings.read(self._tables)
 
 
 def _members_topic(state: HordeState) -> str:

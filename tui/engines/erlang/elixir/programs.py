@@ -13,11 +13,13 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    fun_reference_expr,
+    length_expr,
     literal,
+    map_expr,
     process_values,
     repeated,
     selected,
+    take_expr,
     tuple_elements_expr,
     variable,
 )
@@ -36,32 +38,10 @@ MACHINES_MAX: Final = 16
 _ANY, _FIRST, _SECOND, _ROW = Atom("_"), Atom("$1"), Atom("$2"), Atom("$_")
 
 
-def _length(name: str) -> Term:
-    return call("erlang", "length", variable(name))
-
-
-def _call_each_expr(module: str, function: str, items: Term, argument: Constant) -> Term:
-    """Return an expression that calls `module:function(Item, argument)` for each item in `items`.
-
-    The Erlang variable `Count` must contain the number of items.
-    """
-    reference = fun_reference_expr(module, function, 2)
-    return call("lists", "zipwith", reference, items, repeated(argument))
-
-
 def _info_of_each_expr(name: str, items: Constant) -> Term:
     """Return an expression for `process_info(Pid, items)` of each pid in the list variable `name`."""
-    arguments = call("lists", "duplicate", _length(name), literal(items))
-    reference = fun_reference_expr("erlang", "process_info", 2)
-    return call("lists", "zipwith", reference, variable(name), arguments)
-
-
-def _map_expr(module: str, function: str, items: Term) -> Term:
-    return call("lists", "map", fun_reference_expr(module, function, 1), items)
-
-
-def _first_expr(items: Term, count: int) -> Term:
-    return call("lists", "sublist", items, literal(count))
+    arguments = call("lists", "duplicate", length_expr(name), literal(items))
+    return map_expr("erlang", "process_info", variable(name), arguments)
 
 
 def _values_expr(pairs: Term, key: Constant) -> Term:
@@ -80,74 +60,49 @@ INVENTORY: Final = build_program(
 """A program that returns whether the node is stopping, its registered names and its named tables."""
 INIT_STATUS: Final = build_program((("Status", call("init", "get_status")),), ("Status",))
 """A program that returns whether the node is starting, has started or is stopping."""
+_SEND_COUNTERS: Final = repeated([Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")])
 TRAFFIC: Final = build_program(
     (
         ("All", call("erlang", "system_info", literal(Atom("dist_ctrl")))),
-        ("Total", _length("All")),
+        ("Total", length_expr("All")),
         (
             "Some",
             selected(variable("All"), [((_ANY, _FIRST), [(Atom("is_port"), _FIRST)], [_ROW])]),
         ),
-        ("Count", _length("Some")),
+        ("Count", length_expr("Some")),
         ("Peers", tuple_elements_expr(1, "Some")),
-        (
-            "Counters",
-            _call_each_expr(
-                "inet",
-                "getstat",
-                tuple_elements_expr(2, "Some"),
-                [Atom("send_cnt"), Atom("send_oct"), Atom("send_pend")],
-            ),
-        ),
+        ("Counters", map_expr("inet", "getstat", tuple_elements_expr(2, "Some"), _SEND_COUNTERS)),
     ),
     ("Total", "Peers", "Counters"),
 )
 """A program that returns the number of connections, and the peer and counters of each TCP socket."""
 RING_DIGESTS: Final = build_program(
     (
-        ("Count", _length("Some")),
-        ("Rings", _call_each_expr("ets", "lookup", variable("Some"), Atom("ring"))),
-        ("Digests", _call_each_expr("erlang", "phash2", variable("Rings"), 2**32)),
-        ("Sizes", _map_expr("erlang", "external_size", variable("Rings"))),
+        ("Count", length_expr("Some")),
+        ("Rings", map_expr("ets", "lookup", variable("Some"), repeated(Atom("ring")))),
+        ("Digests", map_expr("erlang", "phash2", variable("Rings"), repeated(2**32))),
+        ("Sizes", map_expr("erlang", "external_size", variable("Rings"))),
     ),
     ("Digests", "Sizes"),
 )
 """A program that returns a hash and the size in bytes of the libring ring in each table of `Some`."""
 PRESENCE_DIGESTS: Final = build_program(
     (
-        ("Count", _length("Some")),
-        (
-            "Clocks",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("ets", "select", 2),
-                variable("Some"),
-                variable("Selections"),
-            ),
-        ),
-        ("Totals", _map_expr("erlang", "length", variable("Clocks"))),
-        ("Sorted", _map_expr("lists", "sort", variable("Clocks"))),
-        ("Digests", _call_each_expr("erlang", "phash2", variable("Sorted"), 2**32)),
+        ("Count", length_expr("Some")),
+        ("Clocks", map_expr("ets", "select", variable("Some"), variable("Selections"))),
+        ("Totals", map_expr("erlang", "length", variable("Clocks"))),
+        ("Sorted", map_expr("lists", "sort", variable("Clocks"))),
+        ("Digests", map_expr("erlang", "phash2", variable("Sorted"), repeated(2**32))),
     ),
     ("Totals", "Digests"),
 )
 """A program that applies one of the match specifications in `Selections` to each table of `Some`, and
 returns the number and a hash of each one's results.
 """
+_HORDE_STATE: Final = call("sys", "get_state", variable("Server"))
+_HORDE_FIELDS: Final = literal([Atom("members_info"), Atom("distribution_strategy")])
 HORDE_STATUSES: Final = build_program(
-    (
-        (
-            "Fields",
-            call(
-                "maps",
-                "with",
-                literal([Atom("members_info"), Atom("distribution_strategy")]),
-                call("sys", "get_state", variable("Server")),
-            ),
-        ),
-    ),
-    ("Fields",),
+    (("Fields", call("maps", "with", _HORDE_FIELDS, _HORDE_STATE)),), ("Fields",)
 )
 """A program that returns the member statuses and the distribution strategy of the Horde supervisor
 `Server`. Horde has no function that returns them.
@@ -209,27 +164,24 @@ def _most_monitored_expr(name: str, count: int) -> Term:
     """
     watched = call("lists", "zip", _info_of_each_expr(name, Atom("monitored_by")), variable(name))
     ranked = call("lists", "reverse", call("lists", "sort", selected(watched, _MONITOR_COUNT)))
-    return selected(_first_expr(ranked, count), [((_ANY, _FIRST), [], [_FIRST])])
+    return selected(take_expr(ranked, count), [((_ANY, _FIRST), [], [_FIRST])])
 
 
 def _state_machines_expr(name: str) -> Term:
     """Return an expression for the processes in the list variable `name` whose callback module is
     that of a `gen_statem`.
     """
-    initial_calls = _map_expr("proc_lib", "translate_initial_call", variable(name))
-    flags = call(
-        "lists",
-        "zipwith3",
-        fun_reference_expr("erlang", "function_exported", 3),
-        selected(initial_calls, _CALLBACK_MODULE),
-        *(
-            call("lists", "duplicate", _length(name), literal(a))
-            for a in (Atom("callback_mode"), 0)
-        ),
-    )
+    initial_calls = map_expr("proc_lib", "translate_initial_call", variable(name))
+    modules = selected(initial_calls, _CALLBACK_MODULE)
+    functions = call("lists", "duplicate", length_expr(name), literal(Atom("callback_mode")))
+    arities = call("lists", "duplicate", length_expr(name), literal(0))
+    flags = map_expr("erlang", "function_exported", modules, functions, arities)
     return _values_expr(call("lists", "zip", flags, variable(name)), Atom("true"))
 
 
+_CURRENT_FUNCTIONS: Final = process_values("current_function")
+_KNOWN_SERVERS: Final = selected(variable("Rows"), _IS_SERVER)
+_POSSIBLE_SERVERS: Final = selected(variable("Rows"), _MAY_BE_SERVER)
 SUSPECTS: Final = build_program(
     (
         ("All", call("erlang", "processes")),
@@ -241,29 +193,12 @@ SUSPECTS: Final = build_program(
         ("Idle", call("lists", "append", variable("Awake"), _state_machines_expr("Watched"))),
         ("Machines", _most_monitored_expr("Idle", MACHINES_MAX)),
         ("Busy", selected(variable("Pairs"), _HAS_PENDING_WORK)),
-        ("Some", call("lists", "sublist", variable("Busy"), literal(CANDIDATES_MAX))),
-        ("Count", _length("Some")),
-        ("Initial", _map_expr("proc_lib", "translate_initial_call", variable("Some"))),
-        (
-            "Rows",
-            call(
-                "lists",
-                "zip3",
-                variable("Initial"),
-                variable("Some"),
-                process_values("current_function"),
-            ),
-        ),
-        (
-            "Servers",
-            call(
-                "lists",
-                "append",
-                selected(variable("Rows"), _IS_SERVER),
-                selected(variable("Rows"), _MAY_BE_SERVER),
-            ),
-        ),
-        ("First", call("lists", "sublist", variable("Servers"), literal(SUSPECTS_MAX))),
+        ("Some", take_expr(variable("Busy"), CANDIDATES_MAX)),
+        ("Count", length_expr("Some")),
+        ("Initial", map_expr("proc_lib", "translate_initial_call", variable("Some"))),
+        ("Rows", call("lists", "zip3", variable("Initial"), variable("Some"), _CURRENT_FUNCTIONS)),
+        ("Servers", call("lists", "append", _KNOWN_SERVERS, _POSSIBLE_SERVERS)),
+        ("First", take_expr(variable("Servers"), SUSPECTS_MAX)),
     ),
     ("First", "Machines"),
 )
@@ -280,7 +215,7 @@ WATCHERS: Final = build_program(
         ("Info", _SERVER_INFO),
         ("All", call("lists", "append", _values_expr(variable("Info"), Atom("monitored_by")))),
         ("Pids", selected(variable("All"), [(_FIRST, [(Atom("is_pid"), _FIRST)], [_ROW])])),
-        ("First", _first_expr(variable("Pids"), SHORT_QUEUE_MAX)),
+        ("First", take_expr(variable("Pids"), SHORT_QUEUE_MAX)),
         ("Local", selected(variable("First"), [(_FIRST, [_IS_LOCAL], [_ROW])])),
         ("Functions", _info_of_each_expr("Local", Atom("current_function"))),
         ("Bytes", _values_expr(variable("Info"), Atom("memory"))),
@@ -297,18 +232,20 @@ POSTPONED_CALLS: Final = build_program(
         ("Parts", call("lists", "last", call("erlang", "element", literal(4), variable("Status")))),
         (
             "Data",
-            call("lists", "append", _first_expr(_values_expr(variable("Parts"), Atom("data")), 1)),
+            call("lists", "append", take_expr(_values_expr(variable("Parts"), Atom("data")), 1)),
         ),
         ("Events", call("lists", "last", _values_expr(variable("Data"), [*b"Postponed"]))),
         ("Tags", call("lists", "reverse", selected(variable("Events"), _POSTPONED_CALL_TAGS))),
-        ("Total", _length("Tags")),
-        ("Oldest", _first_expr(variable("Tags"), SHORT_QUEUE_MAX)),
+        ("Total", length_expr("Tags")),
+        ("Oldest", take_expr(variable("Tags"), SHORT_QUEUE_MAX)),
     ),
     ("Total", "Oldest"),
 )
 """A program that returns the number of calls that the state machine `Server` has postponed, and the
 `{Caller, Tag}` of the oldest ones. Its state and the requests stay on the node.
 """
+_CALL_FILTER: Final = call("ets", "match_spec_compile", literal(_CALL_TAGS))
+_CALL_FILTERS: Final = call("lists", "duplicate", variable("Count"), _CALL_FILTER)
 QUEUED_CALLS: Final = build_program(
     (
         ("Queues", _info_of_each_expr("Servers", Atom("message_queue_len"))),
@@ -319,22 +256,8 @@ QUEUED_CALLS: Final = build_program(
                 [(((_ANY, _FIRST), _SECOND), [(Atom("=<"), _FIRST, SHORT_QUEUE_MAX)], [_SECOND])],
             ),
         ),
-        ("Count", _length("Some")),
-        (
-            "Tags",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("ets", "match_spec_run", 2),
-                process_values("messages", []),
-                call(
-                    "lists",
-                    "duplicate",
-                    variable("Count"),
-                    call("ets", "match_spec_compile", literal(_CALL_TAGS)),
-                ),
-            ),
-        ),
+        ("Count", length_expr("Some")),
+        ("Tags", map_expr("ets", "match_spec_run", process_values("messages", []), _CALL_FILTERS)),
     ),
     ("Some", "Tags"),
 )
@@ -343,8 +266,8 @@ call in their mailboxes. The requests themselves stay on the node.
 """
 NEWEST_LINKS: Final = build_program(
     (
-        ("Count", _length("Some")),
-        ("Newest", _map_expr("lists", "max", process_values("links", [0]))),
+        ("Count", length_expr("Some")),
+        ("Newest", map_expr("lists", "max", process_values("links", [0]))),
     ),
     ("Newest",),
 )

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import permutations
 from typing import NamedTuple, TypeAlias
 
+from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from cluster.values.observed import RingLayout
 from tui.engines.erlang.dist.terms import Pid
@@ -42,6 +43,8 @@ class ApplicationState(NamedTuple):
 
 
 States: TypeAlias = Mapping[NodeId, ApplicationState]
+SubjectAndFinding = tuple[str, Finding]
+"""A finding, and the name of the registry, ring or process that it is about."""
 
 
 def connected_pairs(states: States, names: Iterable[NodeId]) -> Iterator[tuple[NodeId, NodeId]]:

@@ -10,11 +10,10 @@ from collections.abc import Set
 
 from cluster.values.members import NodeId
 from cluster.values.observed import NOT_REPORTED, PeerTraffic
-from tui.engines.erlang.dist.terms import Term
 from tui.engines.erlang.elixir.programs import TRAFFIC
 from tui.engines.erlang.elixir.remote import UNEXPECTED, Remote, UnreadableError
 from tui.engines.erlang.readers.stopped_applications import pairs
-from tui.engines.erlang.replies import items, parse_bytes_by_category
+from tui.engines.erlang.replies import items, parse_bytes_by_category, unwrap_ok
 
 
 async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerTraffic]:
@@ -28,22 +27,13 @@ async def read_traffic(remote: Remote, peers: Set[NodeId]) -> dict[NodeId, PeerT
     total, names, responses = results
     traffic: dict[NodeId, PeerTraffic] = {}
     if total != len(items(names)):
-        for name, info in pairs(_unwrap(await remote.call("net_kernel", "nodes_info"))):
+        for name, info in pairs(unwrap_ok(await remote.call("net_kernel", "nodes_info")) or []):
             traffic[NodeId(str(name))] = PeerTraffic(
                 parse_bytes_by_category(info).get("out", NOT_REPORTED)
             )
     for name, response in zip(items(names), items(responses), strict=False):
-        if counters := parse_bytes_by_category(_unwrap(response)):
+        if counters := parse_bytes_by_category(unwrap_ok(response) or []):
             traffic[NodeId(str(name))] = PeerTraffic(
                 *(counters.get(key, NOT_REPORTED) for key in ("send_cnt", "send_oct", "send_pend"))
             )
     return {name: counters for name, counters in traffic.items() if name in peers}
-
-
-def _unwrap(response: object) -> list[Term]:
-    """Return the list in `{ok, List}`, or an empty list for any other response."""
-    match response:
-        case ("ok", list(values)):
-            return values
-        case _:
-            return []

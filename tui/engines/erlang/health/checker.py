@@ -46,7 +46,7 @@ from tui.engines.erlang.readers.processes import (
 from tui.engines.erlang.readers.stopped_applications import MNESIA, TOOLS
 from tui.engines.erlang.replies import Answers, UnreachableNodes
 from tui.engines.findings import CandidateFinding, FindingTracker
-from tui.view.format import duration, joined
+from tui.view.format import duration, joined, with_verb
 
 LASTS_US: Final = 2_500_000
 """Microseconds that a problem must persist before it is reported. Mnesia's state is polled once per
@@ -71,6 +71,8 @@ PEERS_MIN: Final = 2
 """Number of peers that must run the same applications before another node is expected to run them
 too.
 """
+FindingsAndUnsettled = tuple[tuple[Finding, ...], bool]
+"""The confirmed findings, and whether another problem is still too recent to report."""
 
 
 class ErlangHealthChecker:
@@ -92,7 +94,7 @@ class ErlangHealthChecker:
         unreachable: UnreachableNodes,
         registered: frozenset[NodeId],
         at: int,
-    ) -> tuple[tuple[Finding, ...], bool]:
+    ) -> FindingsAndUnsettled:
         """Run the health checks on one poll, and return the problems found and a flag.
 
         The flag is true if another problem is still too recent to report. `registered` contains the
@@ -158,22 +160,15 @@ class ErlangHealthChecker:
 
 
 def _find_hung_nodes(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
-    if names:
-        impact = f"Calls to {joined(sorted(names))} hang"
+    if nodes := tuple(sorted(names)):
+        impact = f"Calls to {joined(nodes)} hang"
         subject = "it is" if len(names) == 1 else "they are"
         detection_s = max(state.detection_s for state in answers.values())
         short = f"{subject} paused or hung"
         cause = short
         if all(names.issubset(state.connected) for state in answers.values()):
             cause += f"; peers will detect this within {detection_s} s"
-        yield Finding(
-            "member-away",
-            impact,
-            cause,
-            tuple(sorted(names)),
-            short_cause=short,
-            subcode="node-stuck",
-        )
+        yield Finding("member-away", impact, cause, nodes, short_cause=short, subcode="node-stuck")
 
 
 def _find_lost_nodes(unreachable: UnreachableNodes, linked: frozenset[NodeId]) -> Iterator[Finding]:
@@ -217,32 +212,20 @@ def _find_absent_nodes(unreachable: UnreachableNodes) -> Iterator[Finding]:
 
 
 def _find_nodes_dropping_connections(names: frozenset[NodeId]) -> Iterator[Finding]:
-    if names:
+    if nodes := tuple(sorted(names)):
         verb, subject = ("accepts", "it is") if len(names) == 1 else ("accept", "they are")
-        impact = f"{joined(sorted(names))} {verb} no new connections"
+        impact = f"{joined(nodes)} {verb} no new connections"
         cause = f"{subject} probably at the process limit (+P) or port limit (+Q)"
         yield Finding(
-            "member-away",
-            impact,
-            cause,
-            tuple(sorted(names)),
-            next_step="check the log",
-            subcode="node-full",
+            "member-away", impact, cause, nodes, next_step="check the log", subcode="node-full"
         )
 
 
 def _find_unreachable_peers(names: frozenset[NodeId]) -> Iterator[Finding]:
-    if names:
-        impact = f"{joined(sorted(names))} cannot be reached from here"
+    if nodes := tuple(sorted(names)):
+        impact = f"{joined(nodes)} cannot be reached from here"
         cause = "peers are connected to " + ("it" if len(names) == 1 else "them")
-        yield Finding(
-            OUT_OF_REACH,
-            impact,
-            cause,
-            tuple(sorted(names)),
-            alarm=False,
-            subcode="reachable-by-peers",
-        )
+        yield Finding(OUT_OF_REACH, impact, cause, nodes, alarm=False, subcode="reachable-by-peers")
 
 
 def _find_former_peers(answers: Answers, running: frozenset[NodeId]) -> Iterator[Finding]:
@@ -251,18 +234,12 @@ def _find_former_peers(answers: Answers, running: frozenset[NodeId]) -> Iterator
     """
     linked = {name for state in answers.values() for name in (*state.connected, *state.hidden)}
     known = running.union(linked, answers)
-    former_peers = {
-        name: state.disconnected - known
-        for name, state in answers.items()
-        if state.disconnected - known
-    }
-    if former_peers:
-        gone = frozenset[NodeId]().union(*former_peers.values())
+    former_peers = {name: state.disconnected - known for name, state in answers.items()}
+    if gone := frozenset[NodeId]().union(*former_peers.values()):
         observer = next(
             (name for name in sorted(former_peers) if former_peers[name] == gone), "the other nodes"
         )
-        verb = "was" if len(gone) == 1 else "were"
-        impact = f"{joined(sorted(gone))} {verb} recently connected to {observer}"
+        impact = f"{with_verb(sorted(gone), 'was', 'were')} recently connected to {observer}"
         yield Finding("was-connected", impact, alarm=False, subcode="former-peer")
 
 
@@ -342,12 +319,10 @@ def _find_stopped_applications(answers: Answers) -> Iterator[Finding]:
         if running_on and any(application in b.elsewhere for b in states.values()):
             continue  # A distributed application runs on only one of its nodes.
         down = tuple(
-            sorted(
-                name
-                for name, b in states.items()
-                if application in b.crashed.union(b.stopped)
-                or (running_on and application in b.left_code)
-            )
+            name
+            for name, b in sorted(states.items())
+            if application in b.crashed.union(b.stopped)
+            or (running_on and application in b.left_code)
         )
         if down:
             groups.setdefault((down, running_on), []).append(application)
@@ -419,10 +394,8 @@ def _find_mailbox_backlogs(answers: Answers) -> Iterator[Finding]:
             impact, trend = "Calls hang", f"none was processed in {STUCK_AFTER_US // 1_000_000} s"
         elif wait_s >= CALL_S:
             subcode = "mailbox-slow"
-            impact, trend = (
-                f"Calls wait {_format_delay(wait_s)}",
-                f"it processes {_format_rate(row.consumed_per_s)}",
-            )
+            impact = f"Calls wait {_format_delay(wait_s)}"
+            trend = f"it processes {_format_rate(row.consumed_per_s)}"
         elif row.queue_grew:
             subcode = "mailbox-growing"
             impact, trend = "Call latency is rising", "the queue is growing"
@@ -485,15 +458,10 @@ def _format_rate(per_second: float) -> str:
 
 def _find_cookie_mismatches(answers: Answers, names: frozenset[NodeId]) -> Iterator[Finding]:
     if names and answers:
-        subject, verb = joined(sorted(names)), "has" if len(names) == 1 else "have"
-        impact = f"{subject} {verb} a different cookie from {joined(sorted(answers))}"
-        yield Finding(
-            "links-missing",
-            impact,
-            "they cannot connect",
-            tuple(sorted(names)),
-            subcode="cookie-differs",
-        )
+        nodes = tuple(sorted(names))
+        subject, cause = with_verb(nodes, "has", "have"), "they cannot connect"
+        impact = f"{subject} a different cookie from {joined(sorted(answers))}"
+        yield Finding("links-missing", impact, cause, nodes, subcode="cookie-differs")
 
 
 def _find_unconnected_nodes(answers: Answers, registered: frozenset[NodeId]) -> Iterator[Finding]:

@@ -95,8 +95,7 @@ def find_isolated_nodes(answers: Answers) -> Iterator[Finding]:
     for name, state in sorted(answers.items()):
         others = sorted(state.expected_peers & answers.keys())
         if step := connect_step(answers, others, [name]):
-            verb = "is" if len(others) == 1 else "are"
-            impact = f"{name} is running, but {joined(others)} {verb} not connected to it"
+            impact = f"{name} is running, but {with_verb(others, 'is', 'are')} not connected to it"
             yield Finding(
                 "links-missing",
                 impact,
@@ -129,8 +128,7 @@ def find_missing_links(answers: Answers) -> Iterator[Finding]:
     if len(pairs) == 1:
         ((first, second),) = pairs
         both = sorted(answers[first].connected & answers[second].connected)
-        see = "sees" if len(both) == 1 else "see"
-        impact += f"; {joined(both)} {see} both"
+        impact += f"; {with_verb(both, 'sees', 'see')} both"
     yield Finding("links-missing", impact, nodes=affected, subcode="pair-not-connected")
 
 

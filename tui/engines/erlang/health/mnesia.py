@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Set
+from collections.abc import Collection, Iterator, Set
 from itertools import combinations
 from typing import Final, NamedTuple
 
@@ -26,6 +26,7 @@ REJOIN: Final = "stop Mnesia on all nodes except those on the side to keep, then
 NAMED_TABLES_MAX: Final = 3
 LOCKED_US: Final = 2_500_000
 """Microseconds that a transaction can block others before it is reported."""
+_AdviceVariants = tuple[str, str, str]
 
 
 class _Diagnosis(NamedTuple):
@@ -50,7 +51,7 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     has one.
     """
     running = _filter_mnesia_nodes(answers)
-    hung = stuck.intersection(*[frozenset(n for s in running.values() for n in s.mnesia_nodes)])
+    hung = stuck.intersection(n for s in running.values() for n in s.mnesia_nodes)
     if not hung:
         return
     tables = _all_tables(running)
@@ -65,17 +66,14 @@ def find_hanging_operations(answers: Answers, stuck: frozenset[NodeId]) -> Itera
         impact = f"Mnesia reads and writes{table_suffix} hang"
     else:
         impact = f"Mnesia writes{table_suffix} and reads of {_format_tables(reads)} hang"
-    is_single = len(hung) == 1
-    paused = f"{joined(sorted(hung))} {'is' if is_single else 'are'} paused or hung"
-    pronoun = "it" if is_single else "them"
+    paused = f"{with_verb(sorted(hung), 'is', 'are')} paused or hung"
+    pronoun = _it_or_them(hung)
     memory_only = {
         name for name in writes if _is_lost_with(tables[name], hung, tables[name].copies)
     }
     if memory_only:
-        cause, step = (
-            f"{paused}; resume {pronoun} with SIGCONT",
-            f"terminating {pronoun} would lose {_format_tables(memory_only)}",
-        )
+        cause = f"{paused}; resume {pronoun} with SIGCONT"
+        step = f"terminating {pronoun} would lose {_format_tables(memory_only)}"
     else:
         cause, step = paused, f"resume {pronoun} with SIGCONT, or terminate {pronoun}"
     yield Finding(
@@ -99,10 +97,8 @@ def find_blocking_locks(answers: Answers, hung: frozenset[NodeId]) -> Iterator[C
         return
     locks_by_holder: dict[tuple[NodeId, str, int], list[MnesiaLock]] = {}
     for state in answers.values():
-        if state.lock is not None:
-            locks_by_holder.setdefault(
-                (state.lock.node, state.lock.holder, state.lock.number), []
-            ).append(state.lock)
+        if (lock := state.lock) is not None:
+            locks_by_holder.setdefault((lock.node, lock.holder, lock.number), []).append(lock)
     for (node, holder, number), locks in sorted(locks_by_holder.items()):
         waiting = sum(lock.waiting for lock in locks)
         impact = f"Transactions on {_format_tables({lock.table for lock in locks})} hang"
@@ -252,7 +248,7 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     for holders, names in sorted(tables_by_holders.items()):
         where = sorted(node for node, refused in refused_by_node.items() if refused & names)
         impact = f"Reads and writes of {_format_tables(names)} fail on {joined(where)}"
-        cause = f"only {with_verb(holders, 'has', 'have')} {_pronoun_for_tables(names)}"
+        cause = f"only {with_verb(holders, 'has', 'have')} {_it_or_them(names)}"
         yield Finding("queries-refused", impact, cause, tuple(where), subcode="table-on-other-side")
         refused_by_node = {node: refused - names for node, refused in refused_by_node.items()}
     refused_by_node = {node: refused for node, refused in refused_by_node.items() if refused}
@@ -261,33 +257,27 @@ def find_unavailable_tables(answers: Answers, stuck: frozenset[NodeId]) -> Itera
     names = frozenset[str]().union(*refused_by_node.values())
     where = "" if len(refused_by_node) == len(running) else f" on {joined(sorted(refused_by_node))}"
     impact = f"Reads and writes of {_format_tables(names)} fail{where}"
-    away = _missing_replica_nodes(running)
+    missing = _missing_replica_nodes(running)
     if names <= {*tables}:
-        away = [node for node in away if any(node in tables[name].copies for name in names)]
-    hung = [name for name in away if name in stuck]
-    if away:
-        stopped = [name for name in away if name in answers and name not in hung]
+        missing = [node for node in missing if any(node in tables[name].copies for name in names)]
+    hung = [name for name in missing if name in stuck]
+    if missing:
+        stopped = [name for name in missing if name in answers and name not in hung]
         memory_only = {
             name
             for name in names & {*tables}
-            if tables[name].copies <= tables[name].memory & {*away}
+            if tables[name].copies <= tables[name].memory & {*missing}
         }
-        diagnosis = _plan_table_recovery(
-            away,
-            hung,
-            stopped,
-            len(names),
-            memory_only,
-            shell_language_of(answers[stopped[0]] if stopped else None),
-        )
+        shell = shell_language_of(answers[stopped[0]] if stopped else None)
+        diagnosis = _plan_table_recovery(missing, hung, stopped, len(names), memory_only, shell)
     else:
         diagnosis = _Diagnosis("tables-loading", "Mnesia has not loaded a copy yet")
-    start = () if hung else tuple(away)
+    start = () if hung else tuple(missing)
     yield Finding(
         "queries-refused",
         impact,
         diagnosis.cause,
-        tuple(away or sorted(refused_by_node)),
+        tuple(missing or sorted(refused_by_node)),
         must_start=start,
         next_step=diagnosis.next_step,
         short_step=diagnosis.short_step,
@@ -313,18 +303,14 @@ def _plan_table_recovery(
     """
     copies = "its newest copy" if table_count == 1 else "their newest copies"
     if memory_only and hung:
-        hang, pronoun = ("is hung", "it") if len(hung) == 1 else ("are hung", "them")
-        cause = f"{joined(hung)} {hang} with the only copy of {_format_tables(memory_only)}"
-        return _Diagnosis(
-            "only-copy-stuck",
-            cause,
-            f"resume {pronoun} with SIGCONT, and do not terminate {pronoun}",
-        )
+        cause = f"{with_verb(hung, 'is', 'are')} hung with the only copy of {_format_tables(memory_only)}"
+        step = f"resume {_it_or_them(hung)} with SIGCONT, and do not terminate {_it_or_them(hung)}"
+        return _Diagnosis("only-copy-stuck", cause, step)
     if memory_only:
         cause = f"{_format_tables(memory_only)} {'was' if len(memory_only) == 1 else 'were'} only in memory there"
         start = f"start {'Mnesia on ' if unavailable == stopped else ''}{joined(unavailable)}"
         return _Diagnosis(
-            "only-copy-lost", cause, f"{start}, and repopulate {_pronoun_for_tables(memory_only)}"
+            "only-copy-lost", cause, f"{start}, and repopulate {_it_or_them(memory_only)}"
         )
     if unavailable == stopped:
         have = "has" if len(stopped) == 1 else "have"
@@ -342,7 +328,7 @@ def _plan_table_recovery(
 
 def _replica_recovery_advice(
     down: list[NodeId], hung: list[NodeId], stopped: list[NodeId]
-) -> tuple[str, str, str]:
+) -> _AdviceVariants:
     """Return advice on how to bring table replicas back online, as the texts `next_step`,
     `short_step` and `first_step`.
     """
@@ -373,17 +359,17 @@ def find_tables_without_majority(answers: Answers, stuck: frozenset[NodeId]) -> 
     where = "" if len(tables_by_node) == len(running) else f" on {joined(sorted(tables_by_node))}"
     impact = f"Writes to {_format_tables(names)} fail{where}"
     cause = f"too few of {'its' if len(names) == 1 else 'their'} copies are reachable"
-    away = _missing_replica_nodes(running)
-    hung = [name for name in away if name in stuck]
-    stopped = [name for name in away if name in answers and name not in hung]
-    gone = [name for name in away if name not in hung and name not in stopped]
+    missing = _missing_replica_nodes(running)
+    hung = [name for name in missing if name in stuck]
+    stopped = [name for name in missing if name in answers and name not in hung]
+    gone = [name for name in missing if name not in hung and name not in stopped]
     step, short_step, first_step = _replica_recovery_advice(gone, hung, stopped)
     yield Finding(
         "writes-refused",
         impact,
         cause,
-        tuple(away or sorted(tables_by_node)),
-        must_start=() if hung else tuple(away),
+        tuple(missing or sorted(tables_by_node)),
+        must_start=() if hung else tuple(missing),
         next_step=step,
         short_step=short_step,
         first_step=first_step,
@@ -408,8 +394,8 @@ def _format_tables(tables: Set[str]) -> str:
     return f"{', '.join(most)} and {last}" if most else last
 
 
-def _pronoun_for_tables(tables: Set[str]) -> str:
-    return "it" if len(tables) == 1 else "them"
+def _it_or_them(names: Collection[str]) -> str:
+    return "it" if len(names) == 1 else "them"
 
 
 def _missing_replica_nodes(answers: Answers) -> list[NodeId]:
@@ -426,12 +412,11 @@ def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> It
         *find_unavailable_tables(answers, unreachable.hung),
         *find_tables_without_majority(answers, unreachable.hung),
     )
-    away = {*_missing_replica_nodes(answers)}.difference(*(finding.nodes for finding in refused))
+    missing = {*_missing_replica_nodes(answers)}.difference(*(finding.nodes for finding in refused))
     still = f"{joined(sorted(answers))} still {'responds' if len(answers) == 1 else 'respond'}"
-    if silent := sorted(away & unreachable.hung):
-        is_single = len(silent) == 1
-        impact = f"{joined(silent)} {'is' if is_single else 'are'} paused or hung; {still}"
-        restart = f"kill and restart {'it' if is_single else 'them'}"
+    if silent := sorted(missing & unreachable.hung):
+        impact = f"{with_verb(silent, 'is', 'are')} paused or hung; {still}"
+        restart = f"kill and restart {_it_or_them(silent)}"
         yield Finding(
             "copies-missing",
             impact,
@@ -440,12 +425,10 @@ def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> It
             short_step=restart,
             subcode="copy-holder-stuck",
         )
-    if gone := sorted(away & unreachable.down_members - unreachable.hung):
-        verb, pronoun, possessive = (
-            ("is", "it", "its") if len(gone) == 1 else ("are", "them", "their")
-        )
-        impact = f"{joined(gone)} {verb} dead; {still}"
-        start = f"start {pronoun}"
+    if gone := sorted(missing & unreachable.down_members - unreachable.hung):
+        possessive = "its" if len(gone) == 1 else "their"
+        impact = f"{with_verb(gone, 'is', 'are')} dead; {still}"
+        start = f"start {_it_or_them(gone)}"
         yield Finding(
             "copies-missing",
             impact,
@@ -455,7 +438,7 @@ def find_missing_replicas(answers: Answers, unreachable: UnreachableNodes) -> It
             short_step=start,
             subcode="copy-holder-dead",
         )
-    if stopped := sorted(away - unreachable.down_members - unreachable.hung):
+    if stopped := sorted(missing - unreachable.down_members - unreachable.hung):
         possessive = "its table copies" if len(stopped) == 1 else "their table copies"
         impact = f"Mnesia is not running on {joined(stopped)}"
         yield Finding(
@@ -483,11 +466,8 @@ def find_stopped_mnesia(answers: Answers) -> Iterator[Finding]:
     }
     refused = "Mnesia reads and writes fail"
     if with_schema := [name for name, applications in down.items() if applications.schema_kept]:
-        cause, location = (
-            ("it has stopped", f" on {joined(with_schema)}")
-            if runs
-            else ("it is not running on any node", "")
-        )
+        cause = "it has stopped" if runs else "it is not running on any node"
+        location = f" on {joined(with_schema)}" if runs else ""
         yield Finding(
             "queries-refused",
             f"{refused}{location}",

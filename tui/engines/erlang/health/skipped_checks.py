@@ -8,13 +8,13 @@ from typing import Final
 from cluster.values.members import NodeId
 from cluster.values.observed import SkippedCheck
 from tui.engines.erlang.node_details import UNCHECKED_LIBRARIES, ErlangAnswers
-from tui.engines.erlang.replies import format_name_list
+from tui.engines.erlang.replies import SubjectAndReason, format_name_list
 
 OTP_RELEASES: Final = tuple(map(str, range(23, 30)))
 """The releases whose internal tables and function names the readers know."""
 
 
-def find_unknowns(responses: ErlangAnswers) -> Iterator[tuple[str, str]]:
+def find_unknowns(responses: ErlangAnswers) -> Iterator[SubjectAndReason]:
     """Yield a `(subject, reason)` pair for each library, response or release on a node that no
     check understands.
     """
@@ -39,7 +39,7 @@ def merge_skipped_checks(
     Return one entry for each combination of subject and reason. Each entry lists the nodes that it
     applies to.
     """
-    nodes: dict[tuple[str, str], list[NodeId]] = {}
+    nodes: dict[SubjectAndReason, list[NodeId]] = {}
     for name, reasons in sorted(reasons_by_node.items()):
         for entry in reasons.items():
             nodes.setdefault(entry, []).append(name)

@@ -242,12 +242,13 @@ def _find_refused_clients(cluster: BrokerCluster) -> Iterator[Finding]:
                 subcode="rabbitmq-vhost-down",
             )
     if drained := [name for name, broker in cluster.brokers.items() if broker.in_maintenance]:
+        revive = " && ".join(cluster.command("rabbitmq-upgrade", n, "revive") for n in drained)
         yield Finding(
             "member-away",
             f"RabbitMQ accepts no clients on {joined(drained)}",
             "maintenance mode is on",
             tuple(drained),
-            next_step=f"to disable it, run {cluster.format_commands('rabbitmq-upgrade', drained, 'revive')}",
+            next_step=f"to disable it, run {revive}",
             subcode="rabbitmq-maintenance",
         )
 

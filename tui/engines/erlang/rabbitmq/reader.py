@@ -30,6 +30,7 @@ from tui.engines.erlang.replies import (
     items,
     node_names,
     parse_ets_select_rows,
+    unwrap_ok,
 )
 from tui.engines.erlang.rpc.calls import (
     ALARMS_TIMEOUT_MS,
@@ -83,17 +84,10 @@ async def read_broker(node: NodeId, send_calls: Ask) -> tuple[Broker | None, dic
     the node has no broker.
     """
     version, supervisor = await send_calls([_VERSION, whereis(Atom("rabbit_sup"))])
-    if _value(version) is None and not isinstance(supervisor, Pid):
+    if unwrap_ok(version) is None and not isinstance(supervisor, Pid):
         return None, {}
     reader = _BrokerReader(node, send_calls)
-    return await reader.read(charlist_to_str(_value(version) or [])), reader.skipped
-
-
-def _value(response: CallAnswer) -> Term | None:
-    """Return the value in `{ok, Value}`, or None for any other response."""
-    if isinstance(response, tuple) and len(response) == 2 and response[0] == "ok":
-        return response[1]
-    return None
+    return await reader.read(charlist_to_str(unwrap_ok(version) or [])), reader.skipped
 
 
 class _BrokerReader:
@@ -125,7 +119,7 @@ class _BrokerReader:
         groups = {g.kind: g for g in self._parse_rows(_REPLICAS, raft_rows, parse_raft_group)}
         if broker.store != "khepri":
             groups.pop("metadata store", None)  # Each broker runs a store of its own, unused.
-            broker = await self._with_mnesia_cluster(broker, _value(handling))
+            broker = await self._with_mnesia_cluster(broker, unwrap_ok(handling))
         elif khepri := groups.get("metadata store"):
             broker = broker._replace(members=khepri.members)
         if broker.phase != "running":
@@ -241,7 +235,7 @@ class _BrokerReader:
         subject = "RabbitMQ's listeners"
         listeners = self._parse_rows(subject, bound, _parse_listener)
         configured = {
-            p for s in settings for p in self._parse_rows(subject, _value(s), _parse_port)
+            p for s in settings for p in self._parse_rows(subject, unwrap_ok(s), _parse_port)
         }
         stopped = () if subject in self.skipped else configured - dict(listeners).keys()
         return frozenset(port for port, is_open in listeners if not is_open).union(stopped)

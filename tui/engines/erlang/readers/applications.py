@@ -23,6 +23,7 @@ from msgspec import Struct
 
 from cluster.values.snapshot import RunningApplication, SupervisedProcess
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
+from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.readers.processes import (
     Run,
     format_mfa,
@@ -31,6 +32,7 @@ from tui.engines.erlang.readers.processes import (
     plain_name,
     resolve_initial_call,
 )
+from tui.engines.erlang.replies import as_pids, items
 from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall, count_children_call
 from tui.engines.erlang.rpc.programs import (
     CHILDREN_MAX,
@@ -118,9 +120,7 @@ class SupervisionTreeReader:
         if len(masters) != len(names):
             return ()
         master_pids = [pid if isinstance(pid, Pid) else None for pid in masters]
-        tree = await self._read_levels(
-            [pid for pid in master_pids if pid is not None], process_count
-        )
+        tree = await self._read_levels(as_pids(masters), process_count)
         self._track_restarts(tree.processes)
         return tuple(
             RunningApplication(name, versions[name], tuple(self._walk_tree(tree, master)))
@@ -135,7 +135,7 @@ class SupervisionTreeReader:
         name = "From" if isinstance(argument, int) else "Some"
         match await self._run(program, [(Atom(name), argument)]):
             case ("value", tuple() as response, _) if len(response) == list_count:
-                return [part if isinstance(part, list) else [] for part in response]
+                return [items(part) for part in response]
             case _:
                 return [[] for _ in range(list_count)]
 
@@ -209,13 +209,8 @@ class SupervisionTreeReader:
         """Derive a supervisor's children from its process links. Links to ports, to remote
         processes and to the supervisor's parent are ignored.
         """
-        linked = first if isinstance(first, list) else []
-        local_pids = [
-            link
-            for link in linked
-            if isinstance(link, Pid) and link.node == self._node and link != parent
-        ]
-        excluded = max(len(linked) - len(local_pids), parent is not None)
+        local_pids = [pid for pid in as_pids(first) if pid.node == self._node and pid != parent]
+        excluded = max(len(items(first)) - len(local_pids), parent is not None)
         return _SupervisorChildren(
             link_count - excluded if isinstance(link_count, int) else len(local_pids), local_pids
         )
@@ -252,7 +247,7 @@ class SupervisionTreeReader:
             if depth >= 0:
                 yield SupervisedProcess(
                     depth=depth,
-                    process=f"<0.{pid.id}.{pid.serial}>",
+                    process=format_pid(pid),
                     name=process.name,
                     module=process.module,
                     supervises=process.supervises,

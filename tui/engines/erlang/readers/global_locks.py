@@ -18,6 +18,7 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import shell_language_of
 from tui.engines.erlang.dist.terms import ErlangRef, Pid
+from tui.engines.erlang.elixir.syntax import format_pid
 from tui.engines.erlang.replies import (
     Answers,
     as_integer,
@@ -60,7 +61,7 @@ class LockTracker:
                 case (resource, [*_, (Pid() as holder, *_, ErlangRef() as monitor)]):
                     locks[monitor] = GlobalLock(
                         format_term(resource),
-                        f"<0.{holder.id}.{holder.serial}>",
+                        format_pid(holder),
                         NodeId(str(holder.node)),
                         resource == "global",
                         now - self._first_seen.setdefault(monitor, now),
@@ -84,24 +85,20 @@ def find_stuck_locks(answers: Answers) -> Iterator[CandidateFinding]:
     """Yield a candidate finding for the `global` lock that blocks other processes, if there is one."""
     locks = [lock for _, state in sorted(answers.items()) for lock in state.global_locks]
     locks.sort(key=lambda lock: -lock.held_s)
-    if registry_lock := next((lock for lock in locks if lock.is_registry_lock), None):
+    if lock := next((each for each in locks if each.is_registry_lock), None):
         impact = "Registrations of global names hang"
-        cause = f"{_format_holder(registry_lock)} holds the cluster-wide lock of `global`"
-        yield _stuck_lock_finding(answers, registry_lock, impact, cause, "global-lock-held")
+        cause = f"{lock.holder} on {lock.node} holds the cluster-wide lock of `global`"
+        yield _stuck_lock_finding(answers, lock, impact, cause, "global-lock-held")
     own_locks = [lock for lock in locks if not lock.is_registry_lock]
     resources = {(lock.resource, lock.holder, lock.node) for lock in own_locks}
     waiters = [state.lock_waiters for state in answers.values()]
     if own_locks and max(waiters) > len(resources):
         lock = own_locks[0]
         impact = f"{sum(waiters):,} processes are waiting for a `global` lock"
-        cause = f"{_format_holder(lock)} holds the lock on `{lock.resource}`"
+        cause = f"{lock.holder} on {lock.node} holds the lock on `{lock.resource}`"
         if len(resources) > 1:
             cause += f", and other processes hold {counted(len(resources) - 1, 'lock')}"
         yield _stuck_lock_finding(answers, lock, impact, cause, "application-lock-held")
-
-
-def _format_holder(lock: GlobalLock) -> str:
-    return f"{lock.holder} on {lock.node}"
 
 
 def _stuck_lock_finding(

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from tui.engines.erlang.dist.handshake import ErlangError
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
-from tui.engines.erlang.replies import format_name_list, strip_elixir_prefix
+from tui.engines.erlang.replies import LabelAndValue, format_name_list, strip_elixir_prefix
 from tui.engines.erlang.rpc import calls as remote_calls
 from tui.engines.erlang.rpc.calls import CallAnswer, RemoteCall
 from tui.view.format import counted
@@ -84,7 +84,7 @@ class LibraryState(Struct, frozen=True):
     """The names of the Phoenix.PubSub instances."""
 
 
-def library_detail_rows(libraries: LibraryState) -> Iterator[tuple[str, str]]:
+def library_detail_rows(libraries: LibraryState) -> Iterator[LabelAndValue]:
     """Yield a (label, value) line for each library instance."""
     for horde in libraries.hordes:
         yield f"Horde {strip_elixir_prefix(horde.name)}", _format_horde(horde)
@@ -98,12 +98,8 @@ def library_detail_rows(libraries: LibraryState) -> Iterator[tuple[str, str]]:
             description += counted(tracker.shards, "shard")
         yield f"Phoenix {strip_elixir_prefix(tracker.name)}", description
     if libraries.topologies:
-        yield (
-            "libcluster",
-            format_name_list(
-                [f"{topology.name} using {topology.strategy}" for topology in libraries.topologies]
-            ),
-        )
+        topologies = [f"{each.name} using {each.strategy}" for each in libraries.topologies]
+        yield "libcluster", format_name_list(topologies)
 
 
 def detected_library_names(libraries: LibraryState) -> set[str]:
@@ -131,8 +127,7 @@ def _format_horde(horde: Horde) -> str:
         return f"{members}; {_format_names(horde.names)}"
     if horde.children == UNKNOWN:
         return f"{members}; children unreadable"
-    children = "child" if horde.children == 1 else "children"
-    return f"{members}; {horde.children:,} {children} here"
+    return f"{members}; {counted(horde.children, 'child', 'children')} here"
 
 
 def _format_names(names: ClusterNames) -> str:
@@ -223,10 +218,11 @@ class LibraryReader:
         """Return the state of the node's cluster libraries. Raises ErlangError if the node doesn't
         respond.
         """
-        initial_calls = await self._read_initial_calls(_candidate_names(registered, applications))
+        candidates = _candidate_names(registered, applications)
+        processes = await read_initial_calls(self._call, self._node, candidates)
         names = {str(name) for name in registered}
-        trackers = [name for name, initial_call in initial_calls.items() if initial_call == TRACKER]
-        clusters = [name for name, initial_call in initial_calls.items() if initial_call == CLUSTER]
+        trackers = [name for name, _, initial_call in processes if initial_call == TRACKER]
+        clusters = [name for name, _, initial_call in processes if initial_call == CLUSTER]
         # The calls run concurrently, so several slow servers cost only one timeout.
         topologies = await asyncio.gather(*map(self._read_topologies, clusters[:SERVERS_MAX]))
         return LibraryState(
@@ -236,36 +232,18 @@ class LibraryReader:
             tuple(topology for group in topologies for topology in group),
         )
 
-    async def _read_initial_calls(self, names: list[Atom]) -> dict[Atom, CallAnswer]:
-        """Return the initial call of each named process that runs on this node."""
-        pids = await self._call([remote_calls.whereis(name) for name in names])
-        local = {
-            name: process
-            for name, process in zip(names, pids, strict=True)
-            if isinstance(process, Pid) and process.node == self._node
-        }
-        initial_calls = await self._call(
-            [remote_calls.initial_call_of(process) for process in local.values()]
-        )
-        return dict(zip(local, initial_calls, strict=True))
-
     # --- individual libraries --------------------------------------------------------------------
 
     async def _read_swarm(self) -> ClusterNames:
-        return await self._read_names(
-            remote_calls.table_size_call(SWARM_TABLE), remote_calls.SWARM_NAMES
-        )
-
-    async def _read_names(self, size: RemoteCall, list_call: RemoteCall) -> ClusterNames:
-        """Count the names in a process registry. If the registry is small, also list the names
+        """Count the names in Swarm's registry. If the registry is small, also list the names
         whose processes run on this node.
         """
-        (count,) = await self._call([size])
+        (count,) = await self._call([remote_calls.table_size_call(SWARM_TABLE)])
         if not isinstance(count, int):
             return ClusterNames()
         if count > NAMES_MAX:
             return ClusterNames(count)
-        (entries,) = await self._call([list_call])
+        (entries,) = await self._call([remote_calls.SWARM_NAMES])
         if not isinstance(entries, list):
             return ClusterNames(count)
         local_names: list[str] = []
@@ -287,9 +265,7 @@ class LibraryReader:
             return Tracker(str(name), UNKNOWN, UNKNOWN, shards)
         tables = [Atom(f"{name}_shard{n}") for n in range(shards)]
         totals = await self._call([remote_calls.table_size_call(table) for table in tables])
-        local_counts = await self._call(
-            [remote_calls.presence_count_call(table) for table in tables]
-        )
+        local_counts = await self._call([*map(remote_calls.presence_count_call, tables)])
         return Tracker(str(name), _sum_counts(totals), _sum_counts(local_counts), shards)
 
     async def _read_topologies(self, name: Atom) -> list[Topology]:
@@ -303,6 +279,17 @@ class LibraryReader:
                 case _:
                     pass
         return sorted(topologies, key=lambda child: child.name)
+
+
+async def read_initial_calls(
+    send_calls: Ask, node: str, names: list[Atom]
+) -> list[tuple[Atom, Pid, CallAnswer]]:
+    """Return the name, the pid and the initial call of each named process that runs on `node`."""
+    pids = await send_calls([remote_calls.whereis(name) for name in names])
+    named = zip(names, pids, strict=True)
+    local = {name: pid for name, pid in named if isinstance(pid, Pid) and pid.node == node}
+    initial_calls = await send_calls([remote_calls.initial_call_of(pid) for pid in local.values()])
+    return list(zip(local, local.values(), initial_calls, strict=True))
 
 
 def count_shards(tracker: str, registered: Collection[str]) -> int:

@@ -6,7 +6,7 @@ responses stay small. No call makes the node contact another node. For example, 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from math import inf
 from typing import Final
 
@@ -223,9 +223,8 @@ class NodeReader:
         state.distribution = _parse_distribution(long_names, protocol)
         self._file_limit = parse_file_limit(files)
         state.usage = parse_usage(usage, self._file_limit)
-        state.started_at = as_integer(
-            (await self._call([remote_calls.to_microseconds_call(start_time)]))[0]
-        )
+        (started_at,) = await self._call([remote_calls.to_microseconds_call(start_time)])
+        state.started_at = as_integer(started_at)
 
     async def read_applications(self, stopped: ApplicationStatusReader) -> None:
         state = self.responses
@@ -341,16 +340,13 @@ class NodeReader:
         if not isinstance(response, list):
             return 0, None
         first_names = sorted(response, key=format_term)[:LOOKUPS_MAX]
-        responses = await self._call([lookup_call(name) for name in first_names])
-        return len(response), tuple(self._count_processes(first_names, responses))
-
-    def _count_processes(
-        self, names: Iterable[Term], responses: Iterable[CallAnswer]
-    ) -> Iterable[ProcessCount]:
-        for name, response in zip(names, responses, strict=True):
-            processes = [response] if isinstance(response, Pid) else as_pids(response)
-            local_count = sum(1 for process in processes if process.node == self.name)
-            yield ProcessCount(format_term(name), local_count, len(processes))
+        lookups = await self._call([lookup_call(name) for name in first_names])
+        counts: list[ProcessCount] = []
+        for name, found in zip(first_names, lookups, strict=True):
+            processes = [found] if isinstance(found, Pid) else as_pids(found)
+            local_count = sum(process.node == self.name for process in processes)
+            counts.append(ProcessCount(format_term(name), local_count, len(processes)))
+        return len(response), tuple(counts)
 
 
 def _parse_table_sizes(rows: list[Term]) -> Iterator[tuple[int, Atom]]:

@@ -14,13 +14,14 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from itertools import pairwise
-from typing import Final
+from typing import Final, TypeAlias
 
 from msgspec.structs import replace
 
 from cluster.values.snapshot import ProcessRow
 from tui.engines.erlang.dist.terms import Atom, Pid, Term
 from tui.engines.erlang.elixir.syntax import format_pid
+from tui.engines.erlang.replies import items
 from tui.engines.erlang.rpc.programs import BUSIEST, DESCRIBED, MONITORS, SLICE, TOP, WATCHED
 
 ELIXIR: Final = "Elixir."
@@ -53,6 +54,8 @@ WATCHED_MAX: Final = 8
 """Maximum number of mailboxes that are sampled at the same time."""
 CALLS: Final = "gen:do_call/4"
 """The current function of a process that is waiting for a server's reply."""
+Target: TypeAlias = "Pid | tuple[Atom, Atom]"
+"""A process, given by its pid or by its registered name and node."""
 Run = Callable[[Term, list[Term]], Awaitable[object]]
 """A function that evaluates a program with the bindings `[{Name, Value}, ...]`, and returns
 `{value, Result, Bindings}`.
@@ -90,9 +93,7 @@ class ProcessReader:
         self._offset = self._offset + SLICE if self._offset + SLICE <= process_count else 1
         seconds = max(1, end - start) / 1e6
         queue_lengths = {process: value for value, process in _ranked_processes(queues)}
-        rates = dict.fromkeys(
-            (process for _, process in (*_ranked_processes(queues), *_ranked_processes(memory))), 0
-        )
+        rates = {process: 0 for _, process in _ranked_processes([*queues, *memory])}
         rates |= {
             process: round(max(0, value) / seconds) for value, process in _ranked_processes(work)
         }
@@ -146,9 +147,7 @@ class ProcessReader:
             match await self._run(WATCHED, [(Atom("Some"), list(backlogged))]):
                 case ("value", (int(start), int(end), list(lengths)), _) if end > start:
                     for sample in lengths:
-                        for history, length in zip(
-                            samples, sample if isinstance(sample, list) else [], strict=False
-                        ):
+                        for history, length in zip(samples, items(sample), strict=False):
                             history.append(length if isinstance(length, int) else -1)
                 case _:
                     return {}
@@ -156,10 +155,7 @@ class ProcessReader:
                 return {}
             first_start = first_start or start
             elapsed_us = end - first_start
-            if all(
-                _has_enough_samples(rows[p], history)
-                for p, history in zip(backlogged, samples, strict=True)
-            ):
+            if all(map(_has_enough_samples, (rows[pid] for pid in backlogged), samples)):
                 break
         measured: dict[Pid, ProcessRow] = {}
         for process, history in zip(backlogged, samples, strict=True):
@@ -187,7 +183,7 @@ class ProcessReader:
         match await self._run(MONITORS, [(Atom("Some"), list(calling))]):
             case ("value", (list(monitored),), _):
                 return {
-                    rows[process].process: frozenset(_monitored_processes(monitors))
+                    rows[process].process: frozenset(map(_format_target, parse_monitors(monitors)))
                     for process, monitors in zip(calling, monitored, strict=False)
                     if isinstance(monitors, list)
                 }
@@ -195,16 +191,23 @@ class ProcessReader:
                 return {}
 
 
-def _monitored_processes(monitored: list[Term]) -> Iterator[str]:
-    """Yield "NODE PROCESS" or "NODE NAME" for each entry of `[{process, Pid | {Name, Node}}, ...]`."""
-    for entry in monitored:
+def parse_monitors(entries: list[Term]) -> Iterator[Target]:
+    """Yield the process in each entry of `[{process, Pid | {Name, Node}}, ...]`."""
+    for entry in entries:
         match entry:
             case (_, Pid() as process):
-                yield f"{process.node} {format_pid(process)}"
+                yield process
             case (_, (Atom() as name, Atom() as node)):
-                yield f"{node} {plain_name(name)}"
+                yield name, node
             case _:
                 pass
+
+
+def _format_target(target: Target) -> str:
+    """Format a process as "NODE PROCESS" or "NODE NAME"."""
+    if isinstance(target, Pid):
+        return f"{target.node} {format_pid(target)}"
+    return f"{target[1]} {plain_name(target[0])}"
 
 
 def _has_enough_samples(row: ProcessRow, lengths: Sequence[int]) -> bool:
@@ -274,11 +277,8 @@ def resolve_initial_call(info: Mapping[str, Term], translated_call: Term) -> Ter
     """Return the function with which a process started. The value that `proc_lib` recorded takes
     precedence.
     """
-    return (
-        info.get("initial_call", translated_call)
-        if translated_call == UNKNOWN_INITIAL_CALL
-        else translated_call
-    )
+    is_unknown = translated_call == UNKNOWN_INITIAL_CALL
+    return info.get("initial_call", translated_call) if is_unknown else translated_call
 
 
 def get_registered_name(info: Mapping[str, Term]) -> str:

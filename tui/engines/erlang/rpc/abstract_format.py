@@ -65,6 +65,22 @@ def fun_reference_expr(module: str, function: str, arity: int) -> Term:
     return (Atom("fun"), 1, reference)
 
 
+def length_expr(name: str) -> Term:
+    """Return an expression for the length of the list variable `name`."""
+    return call("erlang", "length", variable(name))
+
+
+def take_expr(items: Term, count: int) -> Term:
+    """Return an expression for the first `count` elements of a list."""
+    return call("lists", "sublist", items, literal(count))
+
+
+def map_expr(module: str, function: str, *lists: Term) -> Term:
+    """Return an expression that maps a function over up to three lists, like Python's `map`."""
+    mapper = {1: "map", 2: "zipwith", 3: "zipwith3"}[len(lists)]
+    return call("lists", mapper, fun_reference_expr(module, function, len(lists)), *lists)
+
+
 def build_program(steps: Sequence[tuple[str, Term]], result_names: Sequence[str]) -> Term:
     """Build an Erlang expression that runs a sequence of steps. Each step assigns a variable, and
     the expression returns the variables in `result_names` as a tuple.
@@ -86,8 +102,7 @@ def process_info(item: str) -> Term:
     """Build an Erlang expression that calls `process_info` for one item on each process. The result
     for a process is `{Item, Value}`, or `undefined` if the process has exited.
     """
-    info = fun_reference_expr("erlang", "process_info", 2)
-    return call("lists", "zipwith", info, variable("Some"), repeated(Atom(item)))
+    return map_expr("erlang", "process_info", variable("Some"), repeated(Atom(item)))
 
 
 def process_values(item: str, default: Constant = 0) -> Term:
@@ -97,23 +112,15 @@ def process_values(item: str, default: Constant = 0) -> Term:
     The default is applied with `max`, because any tuple compares greater than the atom `undefined`.
     """
     defaults = repeated((Atom(item), default))
-    infos = call(
-        "lists", "zipwith", fun_reference_expr("erlang", "max", 2), process_info(item), defaults
-    )
-    return call("lists", "zipwith", fun_reference_expr("erlang", "element", 2), repeated(2), infos)
+    infos = map_expr("erlang", "max", process_info(item), defaults)
+    return map_expr("erlang", "element", repeated(2), infos)
 
 
 def tuple_elements_expr(index: int, name: str) -> Term:
     """Return an expression that extracts the element at `index` from each tuple in the list
     variable `name`.
     """
-    return call(
-        "lists",
-        "zipwith",
-        fun_reference_expr("erlang", "element", 2),
-        repeated(index),
-        variable(name),
-    )
+    return map_expr("erlang", "element", repeated(index), variable(name))
 
 
 def selected(items: Term, specification: Constant) -> Term:

@@ -17,12 +17,14 @@ from tui.engines.erlang.rpc.abstract_format import (
     Constant,
     build_program,
     call,
-    fun_reference_expr,
+    length_expr,
     literal,
+    map_expr,
     process_info,
     process_values,
     repeated,
     selected,
+    take_expr,
     tuple_elements_expr,
     variable,
 )
@@ -64,20 +66,16 @@ links, which pauses a large supervisor.
 def _largest_values_expr(values: Term) -> Term:
     """Return an expression for the `TOP` largest values, as `[{Value, Pid}, ...]`."""
     pairs = call("lists", "zip", values, variable("Some"))
-    return call(
-        "lists", "sublist", call("lists", "reverse", call("lists", "sort", pairs)), literal(TOP)
-    )
+    return take_expr(call("lists", "reverse", call("lists", "sort", pairs)), TOP)
 
 
 _NOW: Final = call("erlang", "monotonic_time", literal(Atom("microsecond")))
-_DIFFERENCE: Final = call(
-    "lists", "zipwith", fun_reference_expr("erlang", "-", 2), variable("After"), variable("Before")
-)
+_DIFFERENCE: Final = map_expr("erlang", "-", variable("After"), variable("Before"))
 BUSIEST: Final = build_program(
     (
         ("All", call("erlang", "processes")),
         ("Some", call("lists", "sublist", variable("All"), variable("From"), literal(SLICE))),
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Count", length_expr("Some")),
         ("Began", _NOW),
         ("Before", process_values("reductions")),
         ("Queues", _largest_values_expr(process_info("message_queue_len"))),
@@ -99,13 +97,11 @@ def _process_details_program(items: Constant) -> Term:
     """Build an Erlang expression that describes the local processes in the variable `Some`. It
     returns the given `process_info` items and the initial call of each process.
     """
-    infos = fun_reference_expr("erlang", "process_info", 2)
-    initial_call = fun_reference_expr("proc_lib", "translate_initial_call", 1)
     return build_program(
         (
-            ("Count", call("erlang", "length", variable("Some"))),
-            ("Infos", call("lists", "zipwith", infos, variable("Some"), repeated(items))),
-            ("Begun", call("lists", "map", initial_call, variable("Some"))),
+            ("Count", length_expr("Some")),
+            ("Infos", map_expr("erlang", "process_info", variable("Some"), repeated(items))),
+            ("Begun", map_expr("proc_lib", "translate_initial_call", variable("Some"))),
         ),
         ("Infos", "Begun"),
     )
@@ -116,17 +112,8 @@ DESCRIBED_SUPERVISED: Final = _process_details_program(SUPERVISED)
 TABLES: Final = build_program(
     (
         ("Some", call("ets", "all")),
-        ("Count", call("erlang", "length", variable("Some"))),
-        (
-            "Words",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("ets", "info", 2),
-                variable("Some"),
-                repeated(Atom("memory")),
-            ),
-        ),
+        ("Count", length_expr("Some")),
+        ("Words", map_expr("ets", "info", variable("Some"), repeated(Atom("memory")))),
         ("First", _largest_values_expr(variable("Words"))),
     ),
     ("Count", "First"),
@@ -135,17 +122,7 @@ TABLES: Final = build_program(
 ...]`.
 """
 MASTERS: Final = build_program(
-    (
-        (
-            "Masters",
-            call(
-                "lists",
-                "map",
-                fun_reference_expr("application_controller", "get_master", 1),
-                variable("Some"),
-            ),
-        ),
-    ),
+    (("Masters", map_expr("application_controller", "get_master", variable("Some"))),),
     ("Masters",),
 )
 """A program that returns the application master of each application in `Some`, or `undefined` if it
@@ -153,22 +130,10 @@ has none.
 """
 LINKED: Final = build_program(
     (
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Count", length_expr("Some")),
         ("Links", process_values("links", [])),
-        (
-            "Counts",
-            call("lists", "map", fun_reference_expr("erlang", "length", 1), variable("Links")),
-        ),
-        (
-            "First",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("lists", "sublist", 2),
-                variable("Links"),
-                repeated(CHILDREN_MAX),
-            ),
-        ),
+        ("Counts", map_expr("erlang", "length", variable("Links"))),
+        ("First", map_expr("lists", "sublist", variable("Links"), repeated(CHILDREN_MAX))),
     ),
     ("Counts", "First"),
 )
@@ -177,7 +142,7 @@ SAMPLED: Final = build_program(
     (
         ("All", call("erlang", "processes")),
         ("Some", call("lists", "sublist", variable("All"), variable("From"), literal(SAMPLE))),
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Count", length_expr("Some")),
         ("Parents", process_info("parent")),
     ),
     ("Some", "Parents"),
@@ -192,19 +157,13 @@ _SAMPLE_CLAUSE: Final = (
     [],
     [call("timer", "sleep", literal(1)), process_values("message_queue_len", -1)],
 )
+_ROUNDS: Final = call("lists", "duplicate", literal(QUEUE_SAMPLES), literal(0))
+_SAMPLE_QUEUES: Final[Term] = (Atom("fun"), 1, (Atom("clauses"), [_SAMPLE_CLAUSE]))
 WATCHED: Final = build_program(
     (
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Count", length_expr("Some")),
         ("Began", _NOW),
-        (
-            "Lengths",
-            call(
-                "lists",
-                "map",
-                (Atom("fun"), 1, (Atom("clauses"), [_SAMPLE_CLAUSE])),
-                call("lists", "duplicate", literal(QUEUE_SAMPLES), literal(0)),
-            ),
-        ),
+        ("Lengths", call("lists", "map", _SAMPLE_QUEUES, _ROUNDS)),
         ("Ended", _NOW),
     ),
     ("Began", "Ended", "Lengths"),
@@ -214,18 +173,9 @@ after a process exits.
 """
 MONITORS: Final = build_program(
     (
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Count", length_expr("Some")),
         ("Monitors", process_values("monitors", [])),
-        (
-            "First",
-            call(
-                "lists",
-                "zipwith",
-                fun_reference_expr("lists", "sublist", 2),
-                variable("Monitors"),
-                repeated(CHILDREN_MAX),
-            ),
-        ),
+        ("First", map_expr("lists", "sublist", variable("Monitors"), repeated(CHILDREN_MAX))),
     ),
     ("First",),
 )
@@ -239,9 +189,9 @@ WAITING: Final = 50
 LOCKS: Final = build_program(
     (
         ("All", call("mnesia", "system_info", literal(Atom("lock_queue")))),
-        ("Waiting", call("erlang", "length", variable("All"))),
-        ("Some", call("lists", "sublist", variable("All"), literal(WAITING))),
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Waiting", length_expr("All")),
+        ("Some", take_expr(variable("All"), WAITING)),
+        ("Count", length_expr("Some")),
         ("Locks", tuple_elements_expr(1, "Some")),
         ("Tables", tuple_elements_expr(1, "Locks")),
         ("Who", tuple_elements_expr(4, "Some")),
@@ -257,18 +207,18 @@ _LOCK_WAITERS: Final = selected(process_info("current_function"), [(_SLEEPS_FOR_
 LOCK_WAITERS: Final = build_program(
     (
         ("All", call("lists", "reverse", call("erlang", "processes"))),
-        ("Some", call("lists", "sublist", variable("All"), literal(SLICE))),
-        ("Count", call("erlang", "length", variable("Some"))),
+        ("Some", take_expr(variable("All"), SLICE)),
+        ("Count", length_expr("Some")),
         ("Waiters", call("erlang", "length", _LOCK_WAITERS)),
     ),
     ("Waiters",),
 )
 """A program that counts the processes that wait for a `global` lock, among the newest `SLICE`."""
-_IS_VHOST_ALIVE: Final = fun_reference_expr("rabbit_vhost_sup_sup", "is_vhost_alive", 1)
+
 VIRTUAL_HOSTS: Final = build_program(
     (
         ("Some", call("rabbit_vhost", "list_names")),
-        ("Alive", call("lists", "map", _IS_VHOST_ALIVE, variable("Some"))),
+        ("Alive", map_expr("rabbit_vhost_sup_sup", "is_vhost_alive", variable("Some"))),
     ),
     ("Some", "Alive"),
 )

@@ -28,6 +28,7 @@ from tui.engines.erlang.elixir.health.routing import (
 )
 from tui.engines.erlang.elixir.presence import StaleCopyTracker
 from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.health.checker import FindingsAndUnsettled
 from tui.engines.findings import CandidateFinding, FindingTracker
 
 CONVERGES_US: Final = 4_000_000
@@ -51,9 +52,7 @@ class ApplicationHealthChecker:
         """The problems of the latest check that were too recent to report."""
         return self._tracker.pending
 
-    def check(
-        self, states: States, reported: Set[NodeId], at: int
-    ) -> tuple[tuple[Finding, ...], bool]:
+    def check(self, states: States, reported: Set[NodeId], at: int) -> FindingsAndUnsettled:
         """Return the confirmed findings, and whether another problem is still too recent to report.
 
         `reported` contains the nodes that the general cluster checks already report when they are

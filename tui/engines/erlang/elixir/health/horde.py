@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Set
 from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.elixir.horde import ALIVE, SHUTTING_DOWN, HordeState
-from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_literal
 from tui.view.format import joined
 
@@ -18,7 +18,7 @@ Instances = Mapping[NodeId, HordeState]
 
 def find_horde_problems(
     states: States, responding: Set[NodeId], reported: Set[NodeId]
-) -> Iterator[tuple[str, Finding]]:
+) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each problem with a Horde registry or supervisor.
 
     `states` contains the nodes that are neither starting nor stopping. `reported` contains the

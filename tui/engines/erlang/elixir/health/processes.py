@@ -9,11 +9,11 @@ from cluster.values.findings import Finding
 from cluster.values.members import NodeId
 from tui.engines.erlang.commands import Shell
 from tui.engines.erlang.dist.terms import Atom, Pid
-from tui.engines.erlang.elixir.blocked import BlockedProcess, Target
+from tui.engines.erlang.elixir.blocked import BlockedProcess
 from tui.engines.erlang.elixir.names import GLOBAL
-from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
 from tui.engines.erlang.elixir.syntax import format_pid
-from tui.engines.erlang.readers.processes import CALL_S, plain_name
+from tui.engines.erlang.readers.processes import CALL_S, Target, plain_name
 from tui.view.format import counted, joined, with_verb
 
 HUNG_FINDINGS_MAX: Final = 3
@@ -37,7 +37,7 @@ def find_duplicate_names(states: States) -> Duplicates:
     return {key: tuple(nodes) for key, nodes in nodes_by_name.items() if len(nodes) > 1}
 
 
-def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[tuple[str, Finding]]:
+def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[SubjectAndFinding]:
     """Yield a `(registry name, finding)` pair for each registry that has duplicate process names."""
     for registry in sorted({registry for registry, _ in duplicates}):
         names = {name: nodes for (scope, name), nodes in duplicates.items() if scope == registry}
@@ -52,22 +52,18 @@ def describe_duplicates(states: States, duplicates: Duplicates) -> Iterator[tupl
             impact = f"{len(names):,} unique names of {registry} run more than once"
             impact += f", also on {joined(cut_off)}" if cut_off else ""
         cause = "the nodes are not connected" if is_split else "the registry is out of sync"
-        yield (
-            registry,
-            Finding(
-                "owners-disagree",
-                impact,
-                cause if len(names) == 1 else f"{first} runs on {joined(names[first])}; {cause}",
-                tuple(hosts),
-                next_step=_RESYNC_GLOBAL
-                if registry == GLOBAL and not (is_split or cut_off)
-                else "",
-                short=short,
-                short_cause=cause,
-                subcode="name-runs-twice",
-                link="rooms",
-            ),
+        finding = Finding(
+            "owners-disagree",
+            impact,
+            cause if len(names) == 1 else f"{first} runs on {joined(names[first])}; {cause}",
+            tuple(hosts),
+            next_step=_RESYNC_GLOBAL if registry == GLOBAL and not (is_split or cut_off) else "",
+            short=short,
+            short_cause=cause,
+            subcode="name-runs-twice",
+            link="rooms",
         )
+        yield registry, finding
 
 
 def _outside_largest_side(states: States, nodes: list[NodeId]) -> list[NodeId]:
@@ -76,7 +72,7 @@ def _outside_largest_side(states: States, nodes: list[NodeId]) -> list[NodeId]:
     return [node for node in nodes if node != hub and node not in states[hub].connected]
 
 
-def find_hung_processes(states: States) -> Iterator[tuple[str, Finding]]:
+def find_hung_processes(states: States) -> Iterator[SubjectAndFinding]:
     """Yield findings for the server processes that have been blocked for longer than the call
     timeout.
 

@@ -12,14 +12,14 @@ from tui.engines.erlang.dist.identity import INSPECTOR_PREFIXES
 from tui.engines.erlang.elixir.presence import StaleCopy
 from tui.engines.erlang.elixir.pubsub import PubSubState
 from tui.engines.erlang.elixir.rings import is_node_name
-from tui.engines.erlang.elixir.state import States, connected_pairs
+from tui.engines.erlang.elixir.state import States, SubjectAndFinding, connected_pairs
 from tui.engines.erlang.hash_rings import format_removal
 from tui.engines.erlang.rpc.guard_programs import RING_PREFIX
 from tui.view.format import counted, joined
 from tui.view.ring_ranges import differing_fraction, ownership_fractions
 
 
-def find_pubsub_problems(states: States) -> Iterator[tuple[str, Finding]]:
+def find_pubsub_problems(states: States) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each Phoenix.PubSub instance that has a problem."""
     for name in sorted({name for state in states.values() for name in state.pubsubs}):
         pubsubs = {n: state.pubsubs[name] for n, state in states.items() if name in state.pubsubs}
@@ -89,7 +89,7 @@ def _check_shard_members(
     )
 
 
-def find_tracker_problems(states: States) -> Iterator[tuple[str, Finding]]:
+def find_tracker_problems(states: States) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker whose `pool_size` differs between nodes.
 
     A topic's shard is its hash modulo the pool size, and a shard replicates only to its namesakes.
@@ -112,7 +112,7 @@ def find_tracker_problems(states: States) -> Iterator[tuple[str, Finding]]:
 
 def describe_stale_presences(
     states: States, copies: Sequence[StaleCopy]
-) -> Iterator[tuple[str, Finding]]:
+) -> Iterator[SubjectAndFinding]:
     """Yield a `(name, finding)` pair for each tracker that has stopped replicating to some node."""
     for name in sorted({copy.tracker for copy in copies}):
         stale = [copy for copy in copies if copy.tracker == name]
@@ -132,7 +132,7 @@ def describe_stale_presences(
         yield name, finding
 
 
-def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[tuple[str, Finding]]:
+def find_ring_problems(states: States, responding: Set[NodeId]) -> Iterator[SubjectAndFinding]:
     """Yield a `(ring name, finding)` pair for each problem with a libring hash ring."""
     for name in sorted({name for state in states.values() for name in state.rings}):
         rings = {n: state.rings[name] for n, state in sorted(states.items()) if name in state.rings}
