@@ -9,7 +9,7 @@ import sys
 from typing import Final
 
 from cluster.input_limits import STANDARD_INPUT_BYTES_MAX, InputLimitError, read_stream
-from tui.cli.errors import EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.parser import suggest_closest
 from tui.engines.registry import ENGINES, example_addresses
 
@@ -165,10 +165,8 @@ def read_standard_input() -> bytes:
     """Read all of standard input, for an argument that was given as `-`."""
     if sys.stdin.name == os.devnull:  # `masterless.main` substitutes this for a closed stream.
         raise CommandError("cannot read the value because standard input is closed", EXIT_USAGE)
-    try:
+    with exit_on_error(EXIT_USAGE, InputLimitError):
         return read_stream(sys.stdin.buffer, "standard input", STANDARD_INPUT_BYTES_MAX)
-    except InputLimitError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
 
 
 def writable_file(text: str) -> str:

@@ -39,6 +39,7 @@ RequestSender = Callable[[str, str, str, bytes, dict[str, str]], tuple[int, dict
 """A function that sends an HTTP request. It takes the address, method, path, body and headers, and
 returns the status, headers and body. It raises an exception if there is no response.
 """
+ViewAndTime = tuple[ClusterView, int]
 MESSAGE_PACK: Final = {"Accept": "application/msgpack"}
 CONCURRENT_REQUESTS: Final = 16
 RETRY_DELAY_S: Final = 0.5
@@ -53,7 +54,7 @@ def fetch_cluster_view(
     address: str,
     no_response: type[Exception],
     retry: RequestSender | None = None,
-) -> tuple[ClusterView, int]:
+) -> ViewAndTime:
     """Query every node, and return the cluster view and the time at which it was taken.
 
     `no_response` is the exception that `send` raises if there is no response. It propagates only if the
@@ -66,24 +67,12 @@ def fetch_cluster_view(
     silent = [claim for claim in silent if has_usable_http_address(claim)]
     missing = [claim for claim in silent if claim.state is MemberState.ALIVE]
     down = [c for c in silent if c.state in (MemberState.DEAD, MemberState.REMOVED)]
-    failures = _fetch_concurrently(
-        _health_check_error, send, [claim.http_address for claim in down], no_response
-    )
-    stuck = [
-        WindowTried(c.name, HANGS)
-        for c, failure in zip(down, failures, strict=True)
-        if failure == HANGS
-    ]
+    errors = _query_members(_health_check_error, send, down, no_response)
+    stuck = [WindowTried(claim.name, HANGS) for claim, error in errors if error == HANGS]
     if retry is not None and missing:
         sleep(RETRY_DELAY_S)
-        failures = _fetch_concurrently(
-            _health_check_error, retry, [claim.http_address for claim in missing], no_response
-        )
-        failing = {
-            claim.http_address: WindowTried(claim.name, failure)
-            for claim, failure in zip(missing, failures, strict=True)
-            if failure
-        }
+        errors = _query_members(_health_check_error, retry, missing, no_response)
+        failing = {c.http_address: WindowTried(c.name, error) for c, error in errors if error}
         # The earlier snapshots are stale after the retries.
         snapshots, _ = _fetch_snapshots(send, address, no_response, failing)
     clock_offsets = [
@@ -133,15 +122,9 @@ def _fetch_snapshots(
     claims = [
         claim for claim in _other_members(first.fact.payload) if claim.http_address not in without
     ]
-    snapshots = _fetch_concurrently(
-        _fetch_snapshot, send, [claim.http_address for claim in claims], no_response
-    )
-    missing = [
-        claim
-        for claim, snapshot in zip(claims, snapshots, strict=True)
-        if snapshot is None and not forwarded
-    ]
-    return [first, *(snapshot for snapshot in snapshots if snapshot is not None)], missing
+    snapshots = _query_members(_fetch_snapshot, send, claims, no_response)
+    missing = [claim for claim, snapshot in snapshots if snapshot is None and not forwarded]
+    return [first, *(snapshot for _, snapshot in snapshots if snapshot is not None)], missing
 
 
 def _health_check_error(send: RequestSender, address: str) -> str:
@@ -181,28 +164,18 @@ def fetch_failure_history(
     first = _fetch_own_snapshot(send, address)
     if first is None:
         return None
-    addresses = _http_addresses(first)
-    responses = [
-        (first.name, _fetch_history(send, Address(address))),
-        *zip(
-            addresses,
-            _fetch_concurrently(_fetch_history, send, list(addresses.values()), no_response),
-            strict=True,
-        ),
-    ]
-    histories = {name: facts for name, facts in responses if facts}
+    own_history = _fetch_history(send, address)
+    peers = _query_members(_fetch_history, send, _other_members(first), no_response)
+    histories = {first.name: own_history} if own_history else {}
+    histories |= {claim.name: facts for claim, facts in peers if facts}
     forgotten = {
         name: lost.count for name, facts in histories.items()
         if isinstance(lost := facts[0].payload, FactsLost)
     }  # fmt: skip
-    facts = sorted((f for history in histories.values() for f in history), key=_causal_sort_key)
-    return FailureHistory(
-        facts, list(histories), [name for name in addresses if name not in histories], forgotten
-    )
-
-
-def _causal_sort_key(fact: Fact) -> tuple[int, NodeId, int]:
-    return fact.hlc, fact.node, fact.seq
+    facts = [fact for history in histories.values() for fact in history]
+    facts.sort(key=lambda fact: (fact.hlc, fact.node, fact.seq))
+    silent = [claim.name for claim, history in peers if not history]
+    return FailureHistory(facts, list(histories), silent, forgotten)
 
 
 def query_each_node(
@@ -219,15 +192,14 @@ def query_each_node(
     first = _fetch_own_snapshot(send, address)
     if first is None:
         return {}
-    addresses = _http_addresses(first)
-    results = _fetch_concurrently(query, send, list(addresses.values()), no_response)
-    return {first.name: query(send, address), **dict(zip(addresses, results, strict=True))}
+    peers = _query_members(query, send, _other_members(first), no_response)
+    return {first.name: query(send, address)} | {claim.name: result for claim, result in peers}
 
 
 def fetch_peer_addresses(send: RequestSender, address: str) -> list[Address]:
     """Return the HTTP addresses of the other members that the node at `address` knows."""
     first = _fetch_own_snapshot(send, address)
-    return [] if first is None else [*_http_addresses(first).values()]
+    return [] if first is None else [claim.http_address for claim in _other_members(first)]
 
 
 def unknown_peers_error(send: RequestSender, address: str, peers: Sequence[str]) -> str:
@@ -265,18 +237,14 @@ def _other_members(snapshot: SnapshotTaken) -> list[Claim]:
     ]
 
 
-def _http_addresses(snapshot: SnapshotTaken) -> dict[NodeId, Address]:
-    return {claim.name: claim.http_address for claim in _other_members(snapshot)}
-
-
-def _fetch_concurrently(
+def _query_members(
     fetch: Callable[[RequestSender, str], Answer | None],
     send: RequestSender,
-    addresses: Sequence[Address],
+    members: Sequence[Claim],
     no_response: type[Exception],
-) -> list[Answer | None]:
-    """Call `fetch` for each address concurrently. The result is None for an address that doesn't
-    respond.
+) -> list[tuple[Claim, Answer | None]]:
+    """Call `fetch` with each member's HTTP address concurrently, and pair each member with its
+    result. The result is None for a member that doesn't respond.
     """
 
     def try_fetch(address: Address) -> Answer | None:
@@ -286,8 +254,8 @@ def _fetch_concurrently(
             return None
 
     with ThreadPoolExecutor(CONCURRENT_REQUESTS) as pool:  # The context has the route.
-        results = [pool.submit(copy_context().run, try_fetch, address) for address in addresses]
-        return [result.result() for result in results]
+        futures = [(m, pool.submit(copy_context().run, try_fetch, m.http_address)) for m in members]
+        return [(member, future.result()) for member, future in futures]
 
 
 def _fetch_history(send: RequestSender, address: str) -> list[Fact] | None:

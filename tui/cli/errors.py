@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Generator
+from contextlib import contextmanager
 from typing import Final, Literal
 
 EXIT_OK: Final = 0
@@ -51,6 +53,15 @@ class CommandError(Exception):
         self.kind: CommandErrorKind = kind or _KIND_OF_STATUS.get(code, "failed")
         self.by_address: dict[str, CommandError] = {}
         """The error of each address that was tried, if no node could be read."""
+
+
+@contextmanager
+def exit_on_error(exit_status: int, *error_types: type[Exception]) -> Generator[None]:
+    """Convert the given exceptions into a `CommandError` with the same message."""
+    try:
+        yield
+    except error_types as error:
+        raise CommandError(str(error), exit_status) from None
 
 
 def with_address_errors(error: CommandError, by_address: dict[str, CommandError]) -> CommandError:

@@ -17,6 +17,7 @@ from tui.cli.errors import (
     CommandErrorKind,
     NoAnswerError,
     NotANodeError,
+    exit_on_error,
     with_address_errors,
 )
 from tui.cli.output import warn
@@ -27,7 +28,12 @@ if TYPE_CHECKING:
     from cluster.client.errors import ClientError
     from cluster.client.protocol import TransportError
     from cluster.client.sync_client import Client
+    from tui.cli.cluster_queries import FailureHistory, RequestSender, ViewAndTime
     from tui.sources.polled import PollResult
+    from tui.view.model import ClusterView
+
+StatusHeadersBody = tuple[int, dict[str, str], bytes]
+HistoryAndTime = tuple["FailureHistory", int]
 
 UNSUPPORTED_SYSTEM_MESSAGE: Final = (
     "this command does not support {}:// addresses. Only inspect, status, members and "
@@ -65,12 +71,10 @@ def connect(address: str, timeout_s: float = REQUEST_TIMEOUT_S) -> Generator[Cli
     from cluster.client.sync_client import Client
     from cluster.text_files import SecretError
 
-    try:
+    with exit_on_error(EXIT_USAGE, SecretError, ValueError):
         client = Client(
             address, token=read_env_token(), tls=is_tls_enabled(), timeout=timeout_s, retry_for=0
         )
-    except (SecretError, ValueError) as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     interactive = timeout_s > SHORT_TIMEOUT_S and can_draw(sys.stderr)
     try:
         with client, notify_if_slow(address) if interactive else nullcontext():
@@ -90,7 +94,7 @@ def send_request(
     *,
     ok_statuses: tuple[int, ...] = (200,),
     timeout_s: float = REQUEST_TIMEOUT_S,
-) -> tuple[int, dict[str, str], bytes]:
+) -> StatusHeadersBody:
     """Send one HTTP request to a node. Raises `CommandError` unless the response status is listed
     in `ok_statuses`.
     """
@@ -263,7 +267,7 @@ def notify_if_slow(address: str) -> Generator[Callable[[], None]]:
         timer.cancel()
 
 
-def cluster_view(address: str) -> Any:
+def cluster_view(address: str) -> ViewAndTime:
     """Fetch a snapshot from every node, and return the cluster view and the current time."""
     if "://" in address:
         return query_external_view(address)
@@ -275,7 +279,7 @@ def cluster_view(address: str) -> Any:
     return view, now
 
 
-def query_external_view(address: str, *, wait_if_transient: bool = True) -> Any:
+def query_external_view(address: str, *, wait_if_transient: bool = True) -> ViewAndTime:
     """Poll an external system, and return the cluster view and the time of the poll.
 
     If `wait_if_transient` is true, keep polling for a few seconds while a problem might be transient.
@@ -284,14 +288,12 @@ def query_external_view(address: str, *, wait_if_transient: bool = True) -> Any:
     from tui.engines.registry import EngineError
     from tui.sources.polled import SETTLED_S, read_cluster
 
-    try:
+    with exit_on_error(EXIT_USAGE, EngineError):
         quiet = nullcontext(lambda: None)
         with notify_if_slow(address) if can_draw(sys.stderr) else quiet as on_response:
             result = run(
                 read_cluster(address, SETTLED_S if wait_if_transient else 0.0, on_response)
             )
-    except EngineError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     _require_nodes(address, result)
     return result.view, result.at
 
@@ -317,7 +319,7 @@ def _require_nodes(address: str, result: PollResult) -> None:
     raise blame_route(failure)
 
 
-async def watch_external(address: str, on_view: Any) -> int:
+async def watch_external(address: str, on_view: Callable[[ClusterView, int], None]) -> int:
     """Poll an external system until Ctrl-C, and call `on_view` with the view and the time of each
     poll.
     """
@@ -326,17 +328,15 @@ async def watch_external(address: str, on_view: Any) -> int:
     from tui.engines.registry import EngineError
     from tui.sources.polled import watch_cluster
 
-    try:
+    with exit_on_error(EXIT_USAGE, EngineError):
         async with aclosing(watch_cluster(address)) as results:
             async for result in results:
                 _require_nodes(address, result)
                 on_view(result.view, result.at)
         return EXIT_OK
-    except EngineError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
 
 
-def query_failure_history(address: str) -> Any:
+def query_failure_history(address: str) -> HistoryAndTime:
     """Fetch the incident history of every node, and return it with the current time."""
     from cluster.runtime.clock import now
     from tui.cli.cluster_queries import fetch_failure_history
@@ -384,17 +384,17 @@ class FailoverAddresses:
         return with_address_errors(errors[self._addresses[0]], errors)
 
 
-def retry_request(address: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
+def retry_request(address: str, *request: Any) -> StatusHeadersBody:
     """Retry a request with a longer timeout, in case the node's machine is only overloaded."""
     return send_request(address, *request, timeout_s=RETRY_TIMEOUT_S)
 
 
-def request_sender(address: str) -> Any:
+def request_sender(address: str) -> RequestSender:
     """Return a request function that uses a long timeout for `address` and a short timeout for all
     other nodes.
     """
 
-    def send(at: str, *request: Any) -> tuple[int, dict[str, str], bytes]:
+    def send(at: str, *request: Any) -> StatusHeadersBody:
         return send_request(
             at, *request, timeout_s=REQUEST_TIMEOUT_S if at == address else SHORT_TIMEOUT_S
         )

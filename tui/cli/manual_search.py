@@ -12,6 +12,7 @@ _EXCERPT_CHARACTERS: Final = 70
 """The length of an excerpt on each side of the match."""
 _HEADING_WEIGHT: Final = 10
 """The number of matches in the text that a match in the heading or the page's name is worth."""
+_PageHeadingText = tuple[str, str, str]
 
 
 class SearchResult(NamedTuple):
@@ -30,7 +31,7 @@ def search_manual(query: str) -> list[SearchResult]:
     return _search(sections, [" ".join(words)]) or _search(sections, words) if words else []
 
 
-def _search(sections: list[tuple[str, str, str]], phrases: list[str]) -> list[SearchResult]:
+def _search(sections: list[_PageHeadingText], phrases: list[str]) -> list[SearchResult]:
     patterns = [_pattern(each) for each in phrases]
     results = []
     for page, heading, text in sections:
@@ -50,7 +51,7 @@ def _pattern(phrase: str) -> re.Pattern[str]:
     return re.compile(r"(?<![^\W_])" + " ?".join(tokens), re.IGNORECASE)
 
 
-def _sections() -> Iterator[tuple[str, str, str]]:
+def _sections() -> Iterator[_PageHeadingText]:
     """Yield the page name, the heading and the plain text of each section."""
     for page, path in page_files().items():
         sections: list[list[str]] = [[page]]

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 from importlib import import_module
 from typing import TYPE_CHECKING, Final
 
-from tui.cli.argument_types import address, parse_replica_count, port, writable_file
-from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError
+from tui.cli.argument_types import address, parse_replica_count, parse_seconds, port, writable_file
+from tui.cli.errors import EXIT_FAILURE, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.output import print_streaming_line, say
 from tui.cli.parser import Parser, Run
 from tui.engines.registry import ENGINES, SecretFileOption, example_addresses
@@ -55,6 +55,14 @@ def add_address(parser: Parser, *, json: bool = False, allow_external: bool = Fa
         parser.add_argument("--json", action="store_true", help=JSON_HELP)
 
 
+def add_at_option(parser: Parser, help_text: str = ADDRESS_HELP) -> None:
+    parser.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=help_text)
+
+
+def add_duration_option(parser: Parser, text: str = DURATION_HELP) -> None:
+    parser.add_argument("--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=text)
+
+
 def add_credential_options(parser: Parser) -> None:
     """Add the options that specify credential files for external systems, such as Redis. Each file
     name is appended to the cluster address as a query parameter. Also add `--via` and `--map`.
@@ -80,7 +88,7 @@ def add_credential_options(parser: Parser) -> None:
             named = (args.address or "").partition("://")[0]
             file = by.get(ENGINES[named].same_as or named) if named in ENGINES else None
             if file is None:
-                examples = " and ".join(map(_example_url, by))
+                examples = " and ".join(f"{scheme}://{ENGINES[scheme].where}" for scheme in by)
                 raise CommandError(f"--{option} can be used only with {examples}", EXIT_USAGE)
             joint = "&" if "?" in args.address else "?"
             args.address = f"{args.address}{joint}{file.query}={quote(given)}"
@@ -103,10 +111,6 @@ def add_route_options(parser: Parser) -> None:
         metavar="ANNOUNCED=LOCAL",
         help="Address to use in place of an announced one, each as HOST or HOST:PORT (can be repeated)",
     )
-
-
-def _example_url(scheme: str) -> str:
-    return f"{scheme}://{ENGINES[scheme].where}"
 
 
 def add_appearance_options(parser: Parser) -> None:
@@ -266,7 +270,5 @@ def serve_errors_as_command_errors() -> Generator[None]:
     """Convert a failure of the web server into a `CommandError`."""
     from tui.web.options import ServeError
 
-    try:
+    with exit_on_error(EXIT_FAILURE, ServeError):
         yield
-    except ServeError as error:
-        raise CommandError(str(error), EXIT_FAILURE) from None

@@ -42,7 +42,7 @@ def show(lines: list[str] | str, *, streaming: bool = False) -> int:
 
 @contextmanager
 def ignore_broken_pipe(stream: TextIO | None = None) -> Generator[None]:
-    """Ignore a closed pipe on `print_streaming_line` (standard output by default), so that `| head` can't change
+    """Ignore a closed pipe on `stream` (standard output by default), so that `| head` can't change
     the exit status.
     """
     try:

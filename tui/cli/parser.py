@@ -45,6 +45,10 @@ class Parser(OptionParser):
     _arguments: tuple[str, ...] = ()
     """The arguments that are being parsed."""
 
+    def add_flag(self, option: str, help_text: str) -> None:
+        """Add an option that takes no value and is off by default."""
+        self.add_argument(option, action="store_true", help=help_text)
+
     def _misspelled_option_hint(self) -> str:
         """Look for a misspelled option in the arguments. Return an error message for the first one,
         or an empty string if there is none.
@@ -52,12 +56,8 @@ class Parser(OptionParser):
         known = self._option_string_actions
         for argument in self._arguments:
             option = argument.partition("=")[0]
-            is_known = any(name.startswith(option) for name in known)
-            if (
-                option.startswith("--")
-                and not is_known
-                and (suggestion := suggest_closest(option, known))
-            ):
+            is_unknown = option.startswith("--") and not any(n.startswith(option) for n in known)
+            if is_unknown and (suggestion := suggest_closest(option, known)):
                 return f"unknown option {option}; {suggestion}"
         return ""
 

@@ -9,7 +9,7 @@ from time import monotonic
 from typing import Final
 
 from tui.cli.argument_types import ConfiguredAddress
-from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_UNREACHABLE, EXIT_USAGE, CommandError, exit_on_error
 
 LOGIN_MIN_S: Final = 3.0
 """Seconds that a route may take to open even if `--wait` is shorter."""
@@ -26,10 +26,8 @@ def run_through_route(run: Callable[[argparse.Namespace], int], args: argparse.N
     from tui.routes.opening import entry_address, open_route
     from tui.routes.options import parse_route
 
-    try:
+    with exit_on_error(EXIT_USAGE, ValueError):
         options = parse_route(via, maps or ())
-    except ValueError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     wait_s, began_at = getattr(args, "wait", None), monotonic()
     timeout_s = None if wait_s is None else max(wait_s, LOGIN_MIN_S)
     with open_route(options, all_threads=True, timeout_s=timeout_s):

@@ -14,11 +14,11 @@ import sys
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from cluster.experiments import PAIR_NAMES
-from tui.cli.argument_types import parse_seconds, writable_file
+from tui.cli.argument_types import writable_file
 from tui.cli.commands.sim import parse_worker_count
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.interrupts import interrupt_on_termination
-from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES
+from tui.cli.options import ARCHITECTURES, JSON_HELP, THEMES, add_duration_option
 from tui.cli.output import show, warn
 from tui.cli.parser import Commands, Parser, run_async
 from tui.cli.progress import ProgressBar
@@ -68,12 +68,9 @@ def add(commands: Commands) -> None:
         help=f"Architectures to compare: {', '.join(ARCHITECTURES)} (default: all)",
     )
     add("--seed", type=parse_seed, default=SEED, metavar="SEED", help=_SEED_HELP)
-    add(
-        "--for",
-        type=parse_seconds,
-        dest="lasting",
-        metavar="SECONDS",
-        help="Duration of the client workload in seconds, at least 14 (default: 18, or 32 for the churn schedule)",
+    add_duration_option(
+        command,
+        "Duration of the client workload in seconds, at least 14 (default: 18, or 32 for the churn schedule)",
     )
     add(
         "--jobs",
@@ -82,12 +79,11 @@ def add(commands: Commands) -> None:
         metavar="N",
         help=f"Number of simulations to run in parallel (default: {JOBS})",
     )
-    add(
+    command.add_flag(
         "--real",
-        action="store_true",
-        help="Use real node processes instead of the simulator, and run the schedules one at a time",
+        "Use real node processes instead of the simulator, and run the schedules one at a time",
     )
-    add("--json", action="store_true", help=JSON_HELP)
+    command.add_flag("--json", JSON_HELP)
     _add_export_options(command)
 
 
@@ -135,7 +131,7 @@ def compare(args: argparse.Namespace) -> int:
     if args.export is not None:
         from tui.cli.commands.picture_export import export_comparisons
 
-        export_comparisons(output.found, args)
+        export_comparisons(output.comparisons, args)
     return output.end()
 
 
@@ -155,7 +151,6 @@ def _run_simulated(request: _ComparisonRequest, output: _ComparisonOutput, jobs:
         for comparison in compare_all(schedules, seed, names, output.bar.show, lasting_us, jobs):
             output.add(comparison)
     except WorkerDiedError as error:
-        output.bar.clear()
         message = "a simulation worker crashed; see its error above"
         raise CommandError(message, EXIT_FAILURE) from error
 
@@ -169,13 +164,10 @@ async def _run_on_processes(request: _ComparisonRequest, output: _ComparisonOutp
     interrupt_on_termination()
     schedules, names, seed, lasting_us = request
     rows = compare_on_real_processes(schedules, seed, names, output.bar.show, lasting_us)
-    try:
+    with exit_on_error(EXIT_FAILURE, LabError):
         async with aclosing(rows):
             async for comparison in rows:
                 output.add(comparison)
-    except LabError as error:
-        output.bar.clear()
-        raise CommandError(str(error), EXIT_FAILURE) from error
     return EXIT_OK
 
 
@@ -185,15 +177,15 @@ class _ComparisonOutput:
     def __init__(self, bar: ProgressBar, *, json: bool) -> None:
         self.bar = bar
         self._json = json
-        self.found: list[Comparison] = []
+        self.comparisons: list[Comparison] = []
 
     def add(self, comparison: Comparison) -> None:
         from tui.cli.text.compare import comparison_text
 
         self.bar.clear()
         if not self._json:
-            show([*([""] if self.found else []), *comparison_text(comparison, self._width())])
-        self.found.append(comparison)
+            show([*([""] if self.comparisons else []), *comparison_text(comparison, self._width())])
+        self.comparisons.append(comparison)
 
     def _width(self) -> int:
         columns = shutil.get_terminal_size((DEFAULT_WIDTH, 36)).columns
@@ -203,7 +195,7 @@ class _ComparisonOutput:
         """Print the legend or the JSON document, report any violations and return the exit status."""
         from tui.cli.text.compare import comparisons_json, legend
 
-        report = comparisons_json(self.found)
+        report = comparisons_json(self.comparisons)
         show(json.dumps(report, indent=2) if self._json else "\n" + legend(self._width()))
         for message in report["broken"]:
             warn(f"guarantee violated: {message}")
@@ -217,10 +209,8 @@ def _duration_us(args: argparse.Namespace) -> int:
     from cluster.experiments.compare.schedules import plan_fault_schedule
 
     lasting_us = int((args.lasting or 0) * 1_000_000)
-    try:
+    with exit_on_error(EXIT_USAGE, ValueError):
         plan_fault_schedule("kill-one", args.seed, lasting_us)
-    except ValueError as error:
-        raise CommandError(str(error), EXIT_USAGE) from error
     return lasting_us
 
 
@@ -245,7 +235,7 @@ def add_pair_command(commands: Commands) -> None:
         help=f"Experiment to run: {names}, or {ALL_PAIRS} (default: list the experiments)",
     )
     command.add_argument("--seed", type=parse_seed, default=SEED, metavar="SEED", help=_SEED_HELP)
-    command.add_argument("--json", action="store_true", help=JSON_HELP)
+    command.add_flag("--json", JSON_HELP)
     _add_export_options(command)
 
 

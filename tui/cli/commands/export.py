@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import parse_seconds, writable_file
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.options import appearance_from_args
 from tui.cli.output import say, warn
 from tui.cli.parser import Parser
@@ -93,12 +93,8 @@ SCREENS: Final = (
 
 def parse_screen_size(text: str) -> tuple[int, int]:
     width, _, height = text.lower().partition("x")
-    if (
-        width.isdecimal()
-        and height.isdecimal()
-        and 80 <= int(width) <= 400
-        and 24 <= int(height) <= 200
-    ):
+    is_numeric = width.isdecimal() and height.isdecimal()
+    if is_numeric and 80 <= int(width) <= 400 and 24 <= int(height) <= 200:
         return int(width), int(height)
     raise argparse.ArgumentTypeError(f"invalid size {text!r}: must be between 80x24 and 400x200")
 
@@ -195,14 +191,12 @@ def _export_time(
         marked = (mark.t for mark in recording.marks if first <= mark.t <= recording.end_us)
         mark = next((t for t in marked if is_drawable(recording.view_at(t))), first)
         return max(first, mark - LEAD_US) if animated else mark
-    try:
+    with exit_on_error(EXIT_USAGE, InvalidCommandError, argparse.ArgumentTypeError):
         at = (
             latest_time_of_day_us(parse_second_of_day(at_option), recording.end_us, zone_us)
             if ":" in at_option
             else recording.begin_us + round(_parse_offset_s(at_option) * 1e6)
         )
-    except (InvalidCommandError, argparse.ArgumentTypeError) as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     if not recording.begin_us <= at <= recording.end_us:
         length_s = (recording.end_us - recording.begin_us) / 1e6
         raise CommandError(

@@ -34,9 +34,7 @@ def add(commands: Commands) -> None:
     command.add_argument(
         "name", nargs="?", metavar="NAME", help="Name of the pipeline to start or stop"
     )
-    command.add_argument(
-        "--watch", action="store_true", help="Print the pipelines' statistics every second"
-    )
+    command.add_flag("--watch", "Print the pipelines' statistics every second")
     add = command.add_argument_group("options for start").add_argument
     add(
         "--mode",

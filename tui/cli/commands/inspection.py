@@ -4,13 +4,21 @@ from __future__ import annotations
 
 import argparse
 import os
-from collections.abc import Sequence
+from collections.abc import Generator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from tui.cli.argument_types import address, parse_seconds
 from tui.cli.commands.export import add_export_options, check_export_options, export_recording
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_UNREACHABLE, EXIT_USAGE, CommandError
+from tui.cli.errors import (
+    EXIT_FAILURE,
+    EXIT_OK,
+    EXIT_UNREACHABLE,
+    EXIT_USAGE,
+    CommandError,
+    exit_on_error,
+)
 from tui.cli.http_requests import (
     FailoverAddresses,
     check_reachable,
@@ -19,12 +27,12 @@ from tui.cli.http_requests import (
     watch_external,
 )
 from tui.cli.options import (
-    DURATION_HELP,
     PLAIN_HELP,
     WHERE,
     add_address,
     add_appearance_options,
     add_credential_options,
+    add_duration_option,
     add_log_option,
     add_serve_options,
     appearance_from_args,
@@ -33,7 +41,7 @@ from tui.cli.options import (
     print_and_log,
     serve_errors_as_command_errors,
 )
-from tui.cli.output import say, show, warn
+from tui.cli.output import show, warn
 from tui.cli.parser import Commands, run_async, wait_a_second
 from tui.cli.text.layout import output_width
 from tui.terminal import can_draw
@@ -66,7 +74,7 @@ def add(commands: Commands) -> None:
         help="Allow injecting network faults from the dashboard, after confirmation. The nodes must also run with --allow-faults (default: read-only)",
     )
     add_appearance_options(command)
-    command.add_argument("--plain", action="store_true", help=PLAIN_HELP)
+    command.add_flag("--plain", PLAIN_HELP)
     add_serve_options(command)
     add_log_option(command)
 
@@ -94,18 +102,14 @@ def add(commands: Commands) -> None:
         metavar="NODE[,NODE]",
         help="Show what would fail if these nodes stopped, and exit with 1 unless nothing would",
     )
-    command.add_argument(
-        "--strict", action="store_true", help="Also exit with 1 if anything is unverified"
-    )
+    command.add_flag("--strict", "Also exit with 1 if anything is unverified")
     command.epilog = STATUS_ENDS
 
     command = commands.add("members", members, "Show each node's view of the cluster membership")
     add_address(command, json=True, allow_external=True)
     add_credential_options(command)
-    command.add_argument(
-        "--groups",
-        action="store_true",
-        help="Show only the groups of an external system, such as Horde registries",
+    command.add_flag(
+        "--groups", "Show only the groups of an external system, such as Horde registries"
     )
     command = commands.add("ring", ring, "Show which nodes own each partition of the hash ring")
     add_address(command, json=True, allow_external=True)
@@ -144,7 +148,7 @@ def inspect(args: argparse.Namespace) -> int:
         )
         raise CommandError(reason, EXIT_USAGE)
     page = create_browser_page(args, without_secrets(args.address))
-    also = check_reachable(args.address)  # Fail before opening the dashboard.
+    fallback_addresses = check_reachable(args.address)  # Fail before opening the dashboard.
     log = open_log(args)
     if page is None and (args.plain or not can_draw()):
         from tui.cli.commands.plain import print_cluster_events
@@ -159,7 +163,7 @@ def inspect(args: argparse.Namespace) -> int:
             page=page,
             appearance=appearance,
             faults=args.faults,
-            fallback_addresses=also,
+            fallback_addresses=fallback_addresses,
             on_view=log.observe if log else None,
         )
 
@@ -206,7 +210,7 @@ def _report_status(args: argparse.Namespace) -> int:
         print_if_changed(build_status(view, now), now, summary_lines(view, now))
 
     if not args.watch:
-        return EXIT_OK if _print_status(args, *cluster_view(args.address)) else EXIT_FAILURE
+        return _print_status(args, *cluster_view(args.address))
     if "://" in args.address:  # The adapter must remember nodes between polls.
         return run_async(watch_external(args.address, on_view))
     watched = FailoverAddresses(args.address)
@@ -221,8 +225,8 @@ def _report_status(args: argparse.Namespace) -> int:
         result = watched.poll(cluster_view)
 
 
-def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> bool:
-    """Print the status, and return whether it passes the check that the options ask for."""
+def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> int:
+    """Print the status, and return the exit status of the check that the options ask for."""
     from msgspec.structs import replace
 
     from tui.cli.text.json_text import to_json
@@ -242,8 +246,8 @@ def _print_status(args: argparse.Namespace, view: ClusterView, now: int) -> bool
         else status_text(report, output_width(), summary_lines(view, now))
     )
     if report.without is not None:
-        return report.without.outcome == "safe"
-    return report.fine and (report.verified or not args.strict)
+        return EXIT_OK if report.without.outcome == "safe" else EXIT_FAILURE
+    return EXIT_OK if report.fine and (report.verified or not args.strict) else EXIT_FAILURE
 
 
 def _wait_until_healthy(args: argparse.Namespace) -> int:
@@ -362,9 +366,7 @@ def add_recording_commands(commands: Commands) -> None:
     command.add_argument(
         "--repair", type=Path, metavar="FILE", help="Repair a truncated recording and exit"
     )
-    command.add_argument(
-        "--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
-    )
+    add_duration_option(command)
     command.epilog = RECORD_ENDS
 
     command = commands.add("replay", replay, "Play back a recording in the dashboard, or export it")
@@ -384,7 +386,10 @@ def record(args: argparse.Namespace) -> int:
         if args.address is not None:
             message = "--repair cannot be used with an address. Pass only --repair FILE.rec."
             raise CommandError(message, EXIT_USAGE)
-        return _repair_recording(args.repair)
+        from tui.recording.repair import RepairFailedError, repair_recording
+
+        with exit_on_error(EXIT_FAILURE, RepairFailedError), _exit_if_unreadable(args.repair):
+            return show(repair_recording(args.repair))
     if args.address is None or args.file is None:
         example = f"{args.prog} record 127.0.0.1:7500 incident.rec"
         message = f"record requires an ADDRESS and an output FILE.rec, for example: {example}"
@@ -400,30 +405,13 @@ def record(args: argparse.Namespace) -> int:
         raise creation_error(args.file, error) from None
 
 
-def _repair_recording(path: Path) -> int:
-    from tui.recording.reader import NotARecordingError
-    from tui.recording.repair import RepairFailedError, repair_recording
-
-    try:
-        say(repair_recording(path))
-    except (NotARecordingError, RepairFailedError) as error:
-        raise CommandError(str(error), EXIT_FAILURE) from None
-    except OSError as error:
-        raise _file_error(path, error) from None
-    return EXIT_OK
-
-
 def replay(args: argparse.Namespace) -> int:
-    from tui.recording.reader import NotARecordingError, Recording
+    from tui.recording.reader import Recording
 
     check_export_options(args)
-    try:
+    with _exit_if_unreadable(args.file):
         recording = Recording(args.file)
-    except NotARecordingError as error:
-        raise CommandError(str(error), EXIT_FAILURE) from None
-    except OSError as error:
-        raise _file_error(args.file, error) from None
-    try:
+    with closing(recording):
         if args.export:
             return export_recording(recording, args)
         from urllib.parse import quote
@@ -440,10 +428,17 @@ def replay(args: argparse.Namespace) -> int:
             )
         with serve_errors_as_command_errors():
             return run_replay(recording, page, appearance_from_args(args))
-    finally:
-        recording.close()
 
 
-def _file_error(path: Path, error: OSError) -> CommandError:
-    advice = "Check the path and the file's permissions."
-    return CommandError(f"{path}: {error.strerror or error}. {advice}", EXIT_FAILURE)
+@contextmanager
+def _exit_if_unreadable(path: Path) -> Generator[None]:
+    """Convert a failure to open the recording at `path` into a `CommandError`."""
+    from tui.recording.reader import NotARecordingError
+
+    try:
+        yield
+    except NotARecordingError as error:
+        raise CommandError(str(error), EXIT_FAILURE) from None
+    except OSError as error:
+        advice = "Check the path and the file's permissions."
+        raise CommandError(f"{path}: {error.strerror or error}. {advice}", EXIT_FAILURE) from None

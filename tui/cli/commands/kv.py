@@ -7,18 +7,18 @@ import json
 import os
 import re
 import sys
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from cluster.input_limits import parse_json
 from tui.cli.argument_types import (
-    address,
     parse_header_value,
     parse_replica_count,
     read_standard_input,
 )
 from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, NotANodeError
 from tui.cli.http_requests import connect
-from tui.cli.options import ADDRESS_HELP
+from tui.cli.options import add_at_option
 from tui.cli.output import ignore_broken_pipe, show, warn
 from tui.cli.parser import Commands, Parser
 from tui.cli.text.kv import KvResponse, kv_json, kv_stderr_lines, kv_stdout_bytes
@@ -62,7 +62,7 @@ def add(commands: Commands) -> None:
         # The CRDT types are slow to import.
         if verb == "update" and commands.called[:2] == ["kv", "update"]:
             _add_crdt_update_options(sub)
-        sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
+        add_at_option(sub)
         letter, kind, role = (
             ("r", "read", "respond") if verb == "get" else ("w", "write", "store the write")
         )
@@ -81,11 +81,7 @@ def add(commands: Commands) -> None:
                 default="",
                 help="Causal context printed by an earlier get. The write replaces only the versions that this get returned (default: keep all existing versions)",
             )
-        sub.add_argument(
-            "--json",
-            action="store_true",
-            help="Print the response as JSON, including the replicas that responded",
-        )
+        sub.add_flag("--json", "Print the response as JSON, including the replicas that responded")
         sub.set_defaults(run=kv, verb=verb)
 
 
@@ -121,10 +117,8 @@ def parse_value(text: str) -> int | str:
     if re.fullmatch(r"-?(0|[1-9]\d{0,15})", text, re.ASCII):
         return int(text)
     if len(text) > 1 and text[0] == text[-1] == '"':
-        try:
+        with suppress(ValueError):
             return str(parse_json(text))
-        except ValueError:
-            return text
     return text
 
 

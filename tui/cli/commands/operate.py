@@ -9,9 +9,9 @@ from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
 from tui.cli.argument_types import address, non_negative_integer, parse_fraction, parse_milliseconds
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.http_requests import cluster_view, send_command, send_request
-from tui.cli.options import ADDRESS_HELP, add_address
+from tui.cli.options import add_address, add_at_option
 from tui.cli.output import redirect_to_devnull, say, show
 from tui.cli.parser import Commands, Parser, run_async
 
@@ -59,13 +59,7 @@ def add_fault_commands(commands: Commands) -> None:
             metavar="NODE",
             help="Names of the peers whose links are affected (default: all peers)",
         )
-        add(
-            "--at",
-            type=address,
-            required=True,
-            metavar="ADDRESS",
-            help="HTTP address of the target node, as HOST:PORT",
-        )
+        add_at_option(sub, "HTTP address of the target node, as HOST:PORT")
         if fault_type.kind == "cut":
             add(
                 "--direction",
@@ -91,11 +85,7 @@ def add_fault_commands(commands: Commands) -> None:
                 help="Delay in milliseconds, from 0 to 60000",
             )
         if fault_type.kind == "heal":
-            add(
-                "--everywhere",
-                action="store_true",
-                help="Remove the faults on every node of the cluster",
-            )
+            sub.add_flag("--everywhere", "Remove the faults on every node of the cluster")
         sub.set_defaults(run=fault, verb=fault_type.kind)
     summary = "Create a network partition between the listed nodes and the rest of the cluster"
     sub = verbs.add_parser("partition", help=summary, description=f"{summary}.")
@@ -104,7 +94,7 @@ def add_fault_commands(commands: Commands) -> None:
         metavar="NODE,NODE…",
         help="Comma-separated names of the nodes on one side of the network partition",
     )
-    sub.add_argument("--at", type=address, required=True, metavar="ADDRESS", help=ADDRESS_HELP)
+    add_at_option(sub)
     sub.set_defaults(run=partition)
 
 
@@ -130,8 +120,8 @@ def partition(args: argparse.Namespace) -> int:
     def split(faults: LinkFaults, view: ClusterView) -> Awaitable[str]:
         try:
             parsed = parse_command(f"partition {args.side}", view)  # verbatim
-        except InvalidCommandError as wrong:
-            raise CommandError(f"{wrong}.", EXIT_USAGE) from None
+        except InvalidCommandError as error:
+            raise CommandError(f"{error}.", EXIT_USAGE) from None
         assert isinstance(parsed, InjectFault)
         return faults.partition(parsed.nodes)
 
@@ -201,11 +191,7 @@ def add_rebalance_commands(commands: Commands) -> None:
         metavar="ADDRESS",
         help="HTTP address of the node to drain, as HOST:PORT",
     )
-    command.add_argument(
-        "--undo",
-        action="store_true",
-        help="Cancel the drain, so that the node owns partitions again",
-    )
+    command.add_flag("--undo", "Cancel the drain, so that the node owns partitions again")
 
     command = commands.add("forget", forget, "Permanently remove failed nodes from the cluster")
     command.add_argument(
@@ -214,19 +200,9 @@ def add_rebalance_commands(commands: Commands) -> None:
         metavar="NODE",
         help="Name of a failed node that will never be restarted",
     )
-    command.add_argument(
-        "--at",
-        type=address,
-        required=True,
-        metavar="ADDRESS",
-        help="HTTP address of any running node, as HOST:PORT",
-    )
-    command.add_argument("--yes", action="store_true", help="Do not prompt for confirmation")
-    command.add_argument(
-        "--json",
-        action="store_true",
-        help="Print the result as JSON. Without --yes, this is a dry run",
-    )
+    add_at_option(command, "HTTP address of any running node, as HOST:PORT")
+    command.add_flag("--yes", "Do not prompt for confirmation")
+    command.add_flag("--json", "Print the result as JSON. Without --yes, this is a dry run")
 
 
 def transfers(args: argparse.Namespace) -> int:
@@ -265,11 +241,9 @@ def plan(args: argparse.Namespace) -> int:
     if not args.join and not args.drain:
         raise CommandError("plan requires --join NODE or --drain NODE", EXIT_USAGE)
     view, now = cluster_view(args.address)
-    try:
+    with exit_on_error(EXIT_USAGE, PlanError):
         joins, drains = (tuple(map(NodeId, dict.fromkeys(n))) for n in (args.join, args.drain))
         result = plan_rebalance(view, now, joins, drains)
-    except PlanError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     show(to_json(plan_document(result)) if args.json else plan_text(result))
     return EXIT_FAILURE if result.short_after > result.short_before else EXIT_OK
 
@@ -293,10 +267,8 @@ def forget(args: argparse.Namespace) -> int:
 
     names = tuple(map(NodeId, dict.fromkeys(args.nodes)))
     view, now = cluster_view(args.at)
-    try:
+    with exit_on_error(EXIT_USAGE, PlanError):
         result = node_removal_preview(view, now, names)
-    except PlanError as error:
-        raise CommandError(str(error), EXIT_USAGE) from None
     if args.json and not args.yes:
         return show(to_json(result))
     command_line = f"{args.prog} forget {shlex.join(names)} --at {args.at} --yes"

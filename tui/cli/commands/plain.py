@@ -8,6 +8,7 @@ import asyncio
 import select
 import sys
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 from cluster.facts import Fact
@@ -116,11 +117,9 @@ async def _print_events(
     view = ClusterView()
     plain = PlainLog(print_line)
     while not stopping.is_set():
-        try:
+        with suppress(TimeoutError):
             async with asyncio.timeout(PERIOD_S):
                 await stopping.wait()
-        except TimeoutError:
-            pass
         if endless and stdout_is_closed():
             raise BrokenPipeError
         batch: Sequence[Fact] = [*lab_facts, *source.drain()]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import sys
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -33,15 +34,15 @@ async def record_cluster(address: str, path: Path, duration_s: float | None, pro
     Raises `OSError` if the file can't be created, and `CommandError` if a later write fails.
     """
     source = open_fact_source(address)
-    recorders: list[Recorder] = []
+    address = without_secrets(address)
+    recorder = Recorder(path, address, now_us())
     try:
-        return await _record(source, path, duration_s, (without_secrets(address), prog), recorders)
+        await _record_until_stopped(source, recorder, duration_s)
+        return _report_recording(recorder, path, address, prog)
     except BrokenPipeError:
         raise  # The output pipe was closed, but the recording is complete.
     except OSError as error:
-        if not recorders:
-            raise  # The file could not be created.
-        raise write_error(path, recorders[0], error, prog) from None
+        raise write_error(path, recorder, error, prog) from None
 
 
 def _remove_empty_recording(path: Path, recorder: Recorder) -> None:
@@ -71,27 +72,18 @@ def write_error(path: Path, recorder: Recorder, error: OSError, prog: str) -> Co
     return CommandError(f"cannot write to {path}: {reason}. {advice}", EXIT_FAILURE)
 
 
-async def _record(
-    source: LiveSource | ExternalClusterSource,
-    path: Path,
-    duration_s: float | None,
-    address_and_prog: tuple[str, str],
-    recorders: list[Recorder],
-) -> int:
-    address, prog = address_and_prog
-    started_at = now_us()
+async def _record_until_stopped(
+    source: LiveSource | ExternalClusterSource, recorder: Recorder, duration_s: float | None
+) -> None:
     is_terminal = can_draw(sys.stderr)
-    with Recorder(path, address, started_at) as recorder, listen_for_stop_signals() as stopping:
-        recorders.append(recorder)
+    with recorder, listen_for_stop_signals() as stopping:
         source.start()
         polls = 0
         try:
             while not stopping.is_set():
-                try:
+                with suppress(TimeoutError):
                     async with asyncio.timeout(RECORD_PERIOD_S):
                         await stopping.wait()
-                except TimeoutError:
-                    pass
                 recorder.observe(source.drain(), now_us())
                 polls += 1
                 if polls % POLLS_PER_UPDATE == 0 and recorder.file_status in LOST:
@@ -101,13 +93,16 @@ async def _record(
                     sys.stderr.flush()
                 elif not is_terminal and polls % (LINE_S * 10) == 0:
                     warn(format_progress(recorder, now_us()))
-                if duration_s is not None and now_us() - started_at >= duration_s * 1e6:
+                if duration_s is not None and now_us() - recorder.began >= duration_s * 1e6:
                     break
         finally:
             await source.close()
             recorder.observe(source.drain(), now_us())
     if is_terminal:
         print(file=sys.stderr)
+
+
+def _report_recording(recorder: Recorder, path: Path, address: str, prog: str) -> int:
     if recorder.file_status in LOST:
         raise CommandError(f"{path} was {_describe_lost_recording(recorder)}", EXIT_FAILURE)
     if not recorder.view.nodes:

@@ -100,11 +100,7 @@ def add(commands: Commands) -> None:
         action="store_true",
         help="Mark the message as idempotent, so that it can be retried safely",
     )
-    add(
-        "--json",
-        action="store_true",
-        help="Print the reply and the name of the room's node as JSON",
-    )
+    command.add_flag("--json", "Print the reply and the name of the room's node as JSON")
 
 
 def rooms(args: argparse.Namespace) -> int:

@@ -6,14 +6,14 @@ import argparse
 import os
 from collections.abc import Callable
 
-from tui.cli.argument_types import parse_milliseconds, parse_node_count, parse_seconds
-from tui.cli.errors import EXIT_FAILURE, CommandError
+from tui.cli.argument_types import parse_milliseconds, parse_node_count
+from tui.cli.errors import EXIT_FAILURE, CommandError, exit_on_error
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
-    DURATION_HELP,
     PLAIN_HELP,
     add_appearance_options,
+    add_duration_option,
     add_log_option,
     add_replicas_option,
     add_serve_options,
@@ -36,9 +36,7 @@ def add(commands: Commands) -> None:
         "demo", demo, "Run a demo cluster in the dashboard and inject faults from the keyboard"
     )
     parser.add_argument("--nodes", type=parse_node_count, default=5, metavar="N", help=NODES_HELP)
-    _add_profile_option(parser)
-    _add_architecture_option(parser)
-    add_replicas_option(parser)
+    _add_cluster_options(parser)
     parser.add_argument(
         "--seed",
         type=int,
@@ -47,10 +45,8 @@ def add(commands: Commands) -> None:
     )
     add_serve_options(parser)
     add_appearance_options(parser)
-    parser.add_argument("--plain", action="store_true", help=PLAIN_HELP)
-    parser.add_argument(
-        "--for", type=parse_seconds, dest="lasting", metavar="SECONDS", help=DURATION_HELP
-    )
+    parser.add_flag("--plain", PLAIN_HELP)
+    add_duration_option(parser)
     add_log_option(parser)
 
     parser = commands.add(
@@ -64,17 +60,11 @@ def add(commands: Commands) -> None:
         metavar="DIR",
         help="Directory for the nodes' data (default: a temporary directory that is deleted on exit)",
     )
-    _add_profile_option(parser)
-    _add_architecture_option(parser)
-    add_replicas_option(parser)
+    _add_cluster_options(parser)
     add("--cluster", default="", metavar="NAME", help="Cluster name (default: a generated name)")
     add("--seed", type=int, metavar="SEED", help="Random seed for the nodes (default: random)")
-    add("--json", action="store_true", help="Print one line of JSON for each node that starts")
-    add(
-        "--allow-faults",
-        action="store_true",
-        help="Allow the fault command to inject network faults",
-    )
+    parser.add_flag("--json", "Print one line of JSON for each node that starts")
+    parser.add_flag("--allow-faults", "Allow the fault command to inject network faults")
     add(
         "--exit-on-eof",
         "--stdin-guard",
@@ -98,12 +88,9 @@ def add(commands: Commands) -> None:
         add_arguments(parser)
 
 
-def _add_profile_option(parser: Parser) -> None:
+def _add_cluster_options(parser: Parser) -> None:
     text = "Timing profile: demo detects failures quickly, and lan has longer timeouts for real networks (default: demo)"
     parser.add_argument("--profile", choices=("demo", "lan"), default="demo", help=text)
-
-
-def _add_architecture_option(parser: Parser) -> None:
     parser.add_argument(
         "--architecture",
         choices=ARCHITECTURES,
@@ -111,6 +98,7 @@ def _add_architecture_option(parser: Parser) -> None:
         metavar="NAME",
         help=ARCHITECTURE_HELP,
     )
+    add_replicas_option(parser)
 
 
 def demo(args: argparse.Namespace) -> int:
@@ -130,7 +118,7 @@ def demo(args: argparse.Namespace) -> int:
         replicas=replicas_from_args(args, args.nodes),
     )
     log = open_log(args)
-    try:
+    with exit_on_error(EXIT_FAILURE, LabError):
         page = create_browser_page(args, "demo", allow_faults=True)
         if page is None and (args.plain or not can_draw()):
             from tui.cli.commands.plain import follow_demo
@@ -161,8 +149,6 @@ def demo(args: argparse.Namespace) -> int:
                 )
 
         return tutorial(appearance, run_once) if tutorial else run_once()
-    except LabError as error:
-        raise CommandError(str(error), EXIT_FAILURE) from None
 
 
 def fresh_seed() -> int:

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from tui.cli.argument_types import (
     parse_output_directory,
-    parse_seconds,
     parse_whole_number,
     writable_file,
 )
-from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError
+from tui.cli.errors import EXIT_FAILURE, EXIT_OK, EXIT_USAGE, CommandError, exit_on_error
 from tui.cli.options import (
     ARCHITECTURE_HELP,
     ARCHITECTURES,
     JSON_HELP,
     add_appearance_options,
+    add_duration_option,
     add_replicas_option,
     add_serve_options,
     appearance_from_args,
@@ -90,10 +90,8 @@ def add(commands: Commands) -> None:
         metavar="LINK",
         help="Link from the Share button of the site, or its part from the #. The simulation repeats that run",
     )
-    add(
-        "--check",
-        action="store_true",
-        help="Run the simulation without the dashboard and verify its invariants",
+    command.add_flag(
+        "--check", "Run the simulation without the dashboard and verify its invariants"
     )
     add(
         "--seed",
@@ -125,12 +123,9 @@ def add(commands: Commands) -> None:
         metavar="NAME",
         help=f"Fault schedule: {', '.join(SCHEDULES)} (default: calm, or hell with --check)",
     )
-    add(
-        "--for",
-        type=parse_seconds,
-        dest="lasting",
-        metavar="SECONDS",
-        help="Duration of the fault schedule or the recording, in simulated seconds (default: 600, or 60 with --check or --record)",
+    add_duration_option(
+        command,
+        "Duration of the fault schedule or the recording, in simulated seconds (default: 600, or 60 with --check or --record)",
     )
     add(
         "--speed",
@@ -166,11 +161,7 @@ def add(commands: Commands) -> None:
         metavar="I,J",
         help="Inject only the faults with these episode numbers, or 'none' (requires --check; default: all)",
     )
-    add(
-        "--once",
-        action="store_true",
-        help="Run each seed only once, which skips the determinism check",
-    )
+    command.add_flag("--once", "Run each seed only once, which skips the determinism check")
     add(
         "--jobs",
         type=parse_worker_count,
@@ -178,12 +169,10 @@ def add(commands: Commands) -> None:
         metavar="N",
         help="Number of worker processes for --seeds (default: the number of CPUs)",
     )
-    add(
-        "--no-shrink",
-        action="store_true",
-        help="Do not search for a smaller set of faults that reproduces a failure",
+    command.add_flag(
+        "--no-shrink", "Do not search for a smaller set of faults that reproduces a failure"
     )
-    add("--json", action="store_true", help=f"{JSON_HELP} (requires --check)")
+    command.add_flag("--json", f"{JSON_HELP} (requires --check)")
     _add_output_file_options(command)
     add_appearance_options(command)
 
@@ -297,15 +286,15 @@ def sim(args: argparse.Namespace) -> int:
     output = TrialOutput(json=args.json, prog=args.prog)
     if args.seeds is not None:
         orders = [_build_trial_spec(args, seed) for seed in args.seeds]
-        fine = check_seeds(output, orders, jobs=args.jobs, check_determinism=not args.once)
-        return EXIT_OK if fine else EXIT_FAILURE
+        passed = check_seeds(output, orders, jobs=args.jobs, check_determinism=not args.once)
+        return EXIT_OK if passed else EXIT_FAILURE
     from tui.cli.commands.run import fresh_seed
 
     order = _build_trial_spec(args, args.seed if args.seed is not None else fresh_seed())
-    fine = check_seed(
+    passed = check_seed(
         output, order, check_determinism=not args.once, shrink=not args.no_shrink, files=files
     )
-    return EXIT_OK if fine else EXIT_FAILURE
+    return EXIT_OK if passed else EXIT_FAILURE
 
 
 def _read_link(args: argparse.Namespace) -> Link | None:
@@ -378,12 +367,9 @@ def watch_or_record_simulation(args: argparse.Namespace, link: Link | None = Non
         return record_simulation(
             setup, recorded, lasting_us, planned_faults(args.do, lasting_us), args.prog
         )
-    try:
-        with serve_errors_as_command_errors():
-            setup = setup if link is None else link.setup
-            return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
-    except SimError as error:
-        raise CommandError(str(error), EXIT_FAILURE) from None
+    with exit_on_error(EXIT_FAILURE, SimError), serve_errors_as_command_errors():
+        setup = setup if link is None else link.setup
+        return run_sim(setup, args.speed, None, page, appearance_from_args(args), link)
 
 
 def _build_trial_spec(args: argparse.Namespace, seed: int) -> TrialOrder:

@@ -96,10 +96,8 @@ def write_shiviz_trace(path: str, options: WorldOptions) -> list[str]:
     tracing enabled.
     """
     rerun = Trial(options)
-    rerun.world.config = replace(
-        rerun.world.config,
-        observe=replace(rerun.world.config.observe, traced_messages_per_s=TRACED_PER_S),
-    )
+    observe = replace(rerun.world.config.observe, traced_messages_per_s=TRACED_PER_S)
+    rerun.world.config = replace(rerun.world.config, observe=observe)
     facts: deque[Fact] = deque(maxlen=FACTS_MAX)
 
     def on_fact(fact: Fact) -> None:
@@ -186,7 +184,8 @@ def check_seed(
         result = simulation.run(progress)
         took_s = time.monotonic() - started_at
         if files.history:
-            _write_history(files.history, simulation)
+            lines = (json.dumps(row) + "\n" for row in history_rows(simulation.history))
+            _write_text_file(Path(files.history), "".join(lines))
         local_result = TrialAnswer(result, tuple(simulation.world.marks))
         difference = None
         if worker is not None:
@@ -229,11 +228,6 @@ def _check_episode_numbers(options: WorldOptions) -> None:
             f"invalid --episodes: seed {options.seed} has no episode {absent[0]}; {valid_range}"
         )
         raise CommandError(message, EXIT_USAGE)
-
-
-def _write_history(path: str, simulation: Trial) -> None:
-    rows = history_rows(simulation.history)
-    _write_text_file(Path(path), "".join(json.dumps(row) + "\n" for row in rows))
 
 
 # --- Invariant violations ------------------------------------------------------------------------

@@ -18,7 +18,7 @@ from tui.cli.errors import EXIT_OK, EXIT_USAGE, CommandError
 from tui.cli.output import say, warn
 
 if TYPE_CHECKING:
-    from cluster.sim.interactive.commands import ManualFault, Setup, WatchResponse
+    from cluster.sim.interactive.commands import ManualFault, Play, Setup, WatchResponse
     from cluster.sim.interactive.session import WatchSession
     from cluster.values.faults import FaultOrder
     from tui.recording.writer import Recorder
@@ -89,11 +89,11 @@ def record_simulation(
         raise creation_error(path, error) from None
     try:
         with recorder:
-            world = _RecordedSimulation(session, recorder, START, START + duration_us)
+            simulation = _RecordedSimulation(session, recorder, START, START + duration_us)
             for planned_fault, fault in faults:
-                world.play(START + planned_fault.at_us)
-                world.inject(planned_fault, fault)
-            world.play(START + duration_us)
+                simulation.play(START + planned_fault.at_us)
+                simulation.inject(planned_fault, fault)
+            simulation.play(START + duration_us)
     except OSError as error:
         raise write_error(path, recorder, error, prog) from None
     except KeyboardInterrupt:
@@ -103,7 +103,7 @@ def record_simulation(
         elif recorder.file_status == "":
             path.unlink(missing_ok=True)
         raise
-    say(f"{path}: {format_progress(recorder, world.now)}, seed {setup.seed}")
+    say(f"{path}: {format_progress(recorder, simulation.now)}, seed {setup.seed}")
     export_s = min(20, duration_us // 1_000_000)
     quoted_path = shlex.quote(str(path))
     page_path = shlex.quote(str(path.with_suffix(".html")))
@@ -172,24 +172,21 @@ class _RecordedSimulation:
 
         try:
             while self.now < until:
-                self._record_response(
-                    self._session.handle_command(
-                        Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US)
-                    )
-                )
+                self._run_and_record(Play(min(until, self.now + BATCH_US), BATCH_TIMEOUT_US))
                 done, total = self.now - self._begin, self._end - self._begin
                 self._bar.show(done // 1_000_000, max(1, total // 1_000_000), "")
         finally:
             self._bar.clear()
 
     def inject(self, planned: PlannedFault, fault: ManualFault) -> None:
-        response = self._session.handle_command(fault)
-        self._record_response(response)
+        response = self._run_and_record(fault)
         if response.refused:
             warn(f"{planned.at_us / 1e6:g} s  {planned.text}: {response.refused}")
         else:
             say(f"{planned.at_us / 1e6:g} s  {response.message}")
 
-    def _record_response(self, response: WatchResponse) -> None:
+    def _run_and_record(self, command: Play | ManualFault) -> WatchResponse:
+        response = self._session.handle_command(command)
         self.now = response.now
         self._recorder.observe(response.facts, response.now)
+        return response

@@ -27,7 +27,6 @@ from cluster.experiments.pairs.model import (
     Figure,
     Pair,
     PairRecord,
-    ReferenceValue,
 )
 from tui.view.format import number
 
@@ -67,19 +66,12 @@ def legend(width: int) -> str:
 def comparison_text(comparison: Comparison, width: int) -> list[str]:
     """Format one comparison as lines of text. The lines can exceed `width` if it is less than 80."""
     rows = [_metric_cells(row) for row in comparison.rows]
-    columns = [
-        max(len(r[i]) for r in (COLUMN_HEADINGS, *rows)) for i in range(len(COLUMN_HEADINGS))
-    ]
+    columns = [max(map(len, column)) for column in zip(COLUMN_HEADINGS, *rows, strict=True)]
     available = width - INDENT - NAME - sum(columns) - 2 * len(columns)
     beside = available >= CHART_WIDTH_RANGE[0]
     cells = min(available if beside else width - INDENT - NAME, CHART_WIDTH_RANGE[1])
-    table = [
-        (
-            "",
-            _format_time_axis(comparison, cells),
-            _format_row(COLUMN_HEADINGS, columns, side_by_side=beside),
-        )
-    ]
+    headings = _format_row(COLUMN_HEADINGS, columns, side_by_side=beside)
+    table = [("", _format_time_axis(comparison, cells), headings)]
     table += [
         (
             row.architecture,
@@ -280,6 +272,9 @@ def pair_list_text(pairs: list[Pair]) -> list[str]:
 
 
 def format_experiment(record: PairRecord) -> list[str]:
+    cited: list[str] = []
+    for row in record.quoted:
+        cited += [f"  not measured here: {row.name}: {row.value}", f"      from {row.source}"]
     passed = sum(claim.held for claim in record.claims)
     verdict = (
         "all checks passed" if record.passed else f"{passed} of {len(record.claims)} checks passed"
@@ -296,7 +291,7 @@ def format_experiment(record: PairRecord) -> list[str]:
         ),
         "",
         *_format_experiment_metrics(record),
-        *(line for row in record.quoted for line in _format_cited_metric(row)),
+        *cited,
         "",
         *(line for claim in record.claims for line in _format_claim(claim)),
         "",
@@ -342,13 +337,6 @@ def _format_claim(claim: AssertionResult) -> list[str]:
     bound = f"{BOUNDS[claim.relation]} {number(claim.bound)}"
     measured = f"{number(claim.measured)} {claim.unit}".rstrip()
     return [f"  {sign} {claim.text}", f"      {measured} ({bound}; {claim.of:,} {claim.of_what})"]
-
-
-def _format_cited_metric(row: ReferenceValue) -> list[str]:
-    return [
-        f"  not measured here: {row.name}: {row.value}",
-        f"      from {row.source}",
-    ]
 
 
 def experiments_json(records: list[PairRecord]) -> dict[str, Any]:

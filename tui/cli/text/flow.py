@@ -8,10 +8,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from cluster.values.members import NodeId
 from tui.draw.sparkline import spark
 from tui.status.text.event_log import WAYS
-from tui.view.format import counted, duration, joined
+from tui.view.format import counted, duration, with_verb
 
 HISTORY_MAX: Final = 30
 """Number of polls that a queue's sparkline shows."""
@@ -118,20 +117,14 @@ class PipelineWatch:
         """Record a poll taken at `now` (in microseconds), and format it as lines of text."""
         elapsed_us, self._at = (now - self._at if self._at else 0), now
         running = [flow for flow in report["flows"] if not flow["stopped"]]
+        lines = [f"{node} is not responding." for node in report["silent"]]
         if not running:
-            return [
-                *self._unreachable_lines(report),
-                "No pipelines are running. To start one, use `flow ADDRESS start NAME --on "
-                "NODE NODE...`.",
-            ]
-        lines: list[str] = []
+            advice = "To start one, use `flow ADDRESS start NAME --on NODE NODE...`."
+            lines.append(f"No pipelines are running. {advice}")
         for flow in running:
             lines.append(f"{flow['name']}  {flow['way']}: {WAYS[flow['way']]}{_state_suffix(flow)}")
             lines += [self._format_stage(flow, stage, elapsed_us) for stage in flow["stages"]]
-        return [*self._unreachable_lines(report), *lines]
-
-    def _unreachable_lines(self, document: dict[str, Any]) -> list[str]:
-        return [f"{node} is not responding." for node in document["silent"]]
+        return lines
 
     def _format_stage(self, flow: dict[str, Any], stage: dict[str, Any], elapsed_us: int) -> str:
         row, key = stage["now"], (flow["name"], stage["name"])
@@ -149,7 +142,10 @@ class PipelineWatch:
         if before is not None and elapsed_us > 0 and row["left"] >= before:
             parts.append(f"{(row['left'] - before) * 1e6 / elapsed_us:,.0f}/s")
         self._left[key] = row["left"]
-        parts += _overload_notes(row)
+        if row["waiting"]:
+            waited = duration(row["waited_us"])
+            parts.append(f"{counted(row['waiting'], 'item')} waiting at the source for {waited}")
+        parts += _format_dropped_items(row)
         if row["p99_us"]:
             parts.append(f"p99 {duration(row['p99_us'])}")
         if len(queues) > 1:
@@ -161,23 +157,13 @@ class PipelineWatch:
 def _state_suffix(flow: dict[str, Any]) -> str:
     ended = flow["ended"]
     if flow["stalled_at"]:
-        nodes = joined([NodeId(node) for node in flow["stalled_at"]])
-        predicate = "is not responding" if len(flow["stalled_at"]) == 1 else "are not responding"
-        return f"  STALLED: the pipeline is blocked because {nodes} {predicate}"
+        subject = with_verb(flow["stalled_at"], "is", "are")
+        return f"  STALLED: the pipeline is blocked because {subject} not responding"
     if ended is None:
         return ""
-    rest = [f"{ended[outcome]:,} {outcome}" for outcome in ("refused", "lost") if ended[outcome]]
-    counts = [f"{ended['done']:,} of {counted(ended['arrived'], 'item')} processed", *rest]
-    return f"  FINISHED: {', '.join(counts)}"
+    done = f"{ended['done']:,} of {counted(ended['arrived'], 'item')} processed"
+    return f"  FINISHED: {', '.join([done, *_format_dropped_items(ended)])}"
 
 
-def _overload_notes(row: dict[str, Any]) -> list[str]:
-    parts: list[str] = []
-    if row["waiting"]:
-        waited = duration(row["waited_us"])
-        parts.append(f"{counted(row['waiting'], 'item')} waiting at the source for {waited}")
-    if row["refused"]:
-        parts.append(f"{row['refused']:,} refused")
-    if row["lost"]:
-        parts.append(f"{row['lost']:,} lost")
-    return parts
+def _format_dropped_items(counts: dict[str, Any]) -> list[str]:
+    return [f"{counts[outcome]:,} {outcome}" for outcome in ("refused", "lost") if counts[outcome]]

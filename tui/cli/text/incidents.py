@@ -230,14 +230,8 @@ def _timeline_rows(incident: IncidentDocument) -> list[str]:
 def _milestone_row(incident: IncidentDocument, milestone: MilestoneDocument) -> list[str]:
     counts = f", {milestone.count} in total" if milestone.count > 1 else ""
     details = _format_causes(milestone.causes) + counts
-    return [
-        "",
-        f"· {milestone.name}",
-        _format_offset(incident, milestone.at),
-        "",
-        milestone.witness,
-        details,
-    ]
+    offset = _format_offset(incident, milestone.at)
+    return ["", f"· {milestone.name}", offset, "", milestone.witness, details]
 
 
 def _format_offset(incident: IncidentDocument, time_us: int) -> str:
@@ -245,14 +239,9 @@ def _format_offset(incident: IncidentDocument, time_us: int) -> str:
 
 
 def _stage_row(incident: IncidentDocument, stage: StageDocument) -> list[str]:
-    return [
-        "",
-        stage.name,
-        _format_offset(incident, stage.began),
-        duration(stage.took_us, minutes=False) if stage.began else "",
-        stage.witness,
-        _stage_details(stage),
-    ]
+    offset = _format_offset(incident, stage.began)
+    took = duration(stage.took_us, minutes=False) if stage.began else ""
+    return ["", stage.name, offset, took, stage.witness, _stage_details(stage)]
 
 
 def _stage_details(stage: StageDocument) -> str:

@@ -17,7 +17,7 @@ from cluster.values.snapshot import DrainRow, TransferRow
 from tui.cli.text.layout import table
 from tui.status.state.agreement import agreement
 from tui.status.state.coverage import common_ring
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 from tui.view.model import ClusterView
 
 ALIVE, SUSPECT = MemberState.ALIVE, MemberState.SUSPECT
@@ -69,10 +69,8 @@ def plan_document(plan: RingPlan) -> Any:
 
 def plan_text(plan: RingPlan) -> list[str]:
     """Format a plan as one row per node, followed by totals and warnings."""
-    changes = [f"{joined(plan.joins)} {_conjugate_verb(plan.joins, 'join')}"] if plan.joins else []
-    changes += (
-        [f"{joined(plan.drains)} {_conjugate_verb(plan.drains, 'drain')}"] if plan.drains else []
-    )
+    changes = [with_verb(plan.joins, "joins", "join")] if plan.joins else []
+    changes += [with_verb(plan.drains, "drains", "drain")] if plan.drains else []
     rows = [["", "replicas", "after", "added", "removed", "keys to receive"]]
     for share in plan.shares:
         keys = "unknown" if share.keys is None else f"{share.keys:,}"
@@ -88,20 +86,10 @@ def plan_text(plan: RingPlan) -> list[str]:
         f"replicas now, and would have {plan.balance_after:.2f} times the mean.",
     ]
     if plan.short_after:
-        lines.append(
-            f"{counted(plan.short_after, 'partition')} would have fewer than "
-            f"{plan.owners_wanted} replicas"
-            + (
-                " (some already do)."
-                if plan.short_before
-                else ", because too few nodes would remain."
-            )
-        )
+        partitions = counted(plan.short_after, "partition")
+        note = " (some already do)" if plan.short_before else ", because too few nodes would remain"
+        lines.append(f"{partitions} would have fewer than {plan.owners_wanted} replicas{note}.")
     return lines
-
-
-def _conjugate_verb(subjects: tuple[NodeId, ...], verb: str) -> str:
-    return verb + ("s" if len(subjects) == 1 else "")
 
 
 def node_removal_preview(view: ClusterView, now: int, names: tuple[NodeId, ...]) -> dict[str, Any]:

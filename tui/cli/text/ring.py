@@ -35,9 +35,9 @@ from tui.view.model import ClusterView
 from tui.view.ring_ranges import owners_of, range_counts_by_node
 
 
-def rings_named(view: ClusterView, name: str | None) -> list[ObservedRing]:
+def _select_rings(view: ClusterView, name: str | None, key: str | None) -> list[ObservedRing]:
     """Return the rings that have the given name, or all rings if `name` is None. Raise CommandError
-    if no ring matches.
+    if no ring matches, or if `key` is invalid for all matching rings.
     """
     rings = view.observed.rings
     chosen = [ring for ring in rings if name is None or name in ring.names]
@@ -47,14 +47,10 @@ def rings_named(view: ClusterView, name: str | None) -> list[ObservedRing]:
         scope = f"the {len(known):,} listed of {view.observed.ring_total:,} rings"
         where = f" among {scope}" if len(known) < view.observed.ring_total else ""
         raise CommandError(f"no ring is named {name!r}{where}. Choose from: {listed}", EXIT_USAGE)
-    return chosen
-
-
-def check_key(view: ClusterView, rings: Sequence[ObservedRing], key: str | None) -> None:
-    """Raise CommandError if `key` is invalid for all of these rings."""
-    problems = [key_problem(view, ring.layout, key) for ring in rings if key is not None]
+    problems = [key_problem(view, ring.layout, key) for ring in chosen if key is not None]
     if problems and all(problems):
         raise CommandError(f"invalid --key: {problems[0]}", EXIT_USAGE)
+    return chosen
 
 
 def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -> dict[str, Any]:
@@ -62,8 +58,7 @@ def rings_json(view: ClusterView, now: int, name: str | None, key: str | None) -
     location on each ring. Otherwise, include each ring's exact ranges.
     """
     rings: list[dict[str, Any]] = []
-    chosen = rings_named(view, name)
-    check_key(view, chosen, key)
+    chosen = _select_rings(view, name, key)
     for ring in chosen:
         layout, entry = ring.layout, asdict(ring_status(view, now, ring))
         if key is None:
@@ -90,8 +85,7 @@ def rings_text(view: ClusterView, now: int, name: str | None, key: str | None) -
     selects a ring, also list that ring's ranges.
     """
     lines: list[str] = []
-    chosen = rings_named(view, name)
-    check_key(view, chosen, key)
+    chosen = _select_rings(view, name, key)
     for ring in chosen:
         status, layout = ring_status(view, now, ring), ring.layout
         state = ring_availability(view, now, layout)

@@ -19,7 +19,7 @@ from cluster.undecodable import UNDECODABLE
 from cluster.values.members import NodeId
 from cluster.values.room_jobs import printable
 from tui.cli.text.layout import table
-from tui.view.format import counted, joined
+from tui.view.format import counted, joined, with_verb
 
 LISTED_ROOMS_MAX = 3
 """Maximum number of room names to list in the summary. For more rooms, the summary gives a count.
@@ -130,16 +130,10 @@ def rooms(
         dict.fromkeys(row.room for row in listing.rooms if row.blocked and row.behaviour)
     )
     node_names = {row.node for row in listing.rooms}.union(listing.heard)
+    unhealthy = duplicates or failed or blocked or _find_unrunnable_rooms(listing)
     return RoomsReport(
         sentence=_format_summary(listing, names, duplicates, failed, blocked),
-        fine=not (
-            duplicates
-            or failed
-            or blocked
-            or listing.silent
-            or listing.unasked
-            or _find_unrunnable_rooms(listing)
-        ),
+        fine=not (unhealthy or listing.silent or listing.unasked),
         names=names,
         twice=duplicates,
         failed=failed,
@@ -204,27 +198,21 @@ def _format_summary(
     waiting = len({row.room for row in listing.rooms if row.behaviour} - served - stopped)
     parts: list[str] = []
     if duplicates:
-        run = "runs" if len(duplicates) == 1 else "run"
-        parts.append(f"{_format_room_names(duplicates)} {run} on MULTIPLE nodes")
+        parts.append(f"{_rooms_with_verb(duplicates, 'runs', 'run')} on MULTIPLE nodes")
     if failed:
-        was = "was" if len(failed) == 1 else "were"
         is_user_defined = any(row.detail for row in listing.rooms if row.state == "failed")
         verb = "quarantined" if is_user_defined else "stopped"
-        parts.append(f"{_format_room_names(failed)} {was} {verb} after too many crashes")
+        parts.append(f"{_rooms_with_verb(failed, 'was', 'were')} {verb} after too many crashes")
     if unrunnable:
-        parts.append(f"{_format_room_names(unrunnable)} cannot run")
+        parts.append(f"{_rooms_with_verb(unrunnable, 'cannot', 'cannot')} run")
     if blocked:
-        waits = "is waiting" if len(blocked) == 1 else "are waiting"
-        parts.append(f"{_format_room_names(blocked)} {waits} for unreachable replicas")
+        parts.append(f"{_rooms_with_verb(blocked, 'is', 'are')} waiting for unreachable replicas")
     if waiting:
         starts = "is starting or moving" if waiting == 1 else "are starting or moving"
         parts.append(f"{waiting:,} {starts}")
     if room_count and not parts:
         scope = " on the reachable nodes" if listing.unasked else ""
-        parts.append(
-            ("each with exactly one instance" if room_count > 1 else "with exactly one instance")
-            + scope
-        )
+        parts.append(f"{'each ' if room_count > 1 else ''}with exactly one instance{scope}")
     parts += _describe_missing_nodes(listing)
     return f"{summary}, {'; '.join(parts)}." if parts else f"{summary}."
 
@@ -239,14 +227,14 @@ def _describe_missing_nodes(listing: RoomsShown) -> list[str]:
         node_names = joined([NodeId(name) for name in listing.unasked])
         parts.append(f"{node_names} could not be queried, so {their_rooms} are not listed")
     if listing.removed:
-        was = "was" if len(listing.removed) == 1 else "were"
-        node_names = joined([NodeId(name) for name in listing.removed])
-        parts.append(f"{node_names} {was} removed from the ring and not queried")
+        subject = with_verb([NodeId(name) for name in listing.removed], "was", "were")
+        parts.append(f"{subject} removed from the ring and not queried")
     return parts
 
 
-def _format_room_names(names: list[str]) -> str:
-    return " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
+def _rooms_with_verb(names: list[str], singular: str, plural: str) -> str:
+    subject = " ".join(names) if len(names) <= LISTED_ROOMS_MAX else f"{len(names):,} rooms"
+    return f"{subject} {singular if len(names) == 1 else plural}"
 
 
 def rooms_text(report: RoomsReport) -> list[str]:

@@ -97,10 +97,9 @@ def summary_lines(view: ClusterView, now: int) -> list[str]:
             lines.append(line.whole[span.start : span.end])
             continue
         problem = describe(replace(finding, next_step=""), age_text(view, now, finding))
-        lines += [
-            f"{problem}.",
-            *([f"  Next step: {finding.next_step}."] if finding.next_step else ()),
-        ]
+        lines.append(f"{problem}.")
+        if finding.next_step:
+            lines.append(f"  Next step: {finding.next_step}.")
     return lines
 
 
@@ -176,30 +175,16 @@ def _node_rows(report: Status) -> list[list[str]]:
         ["node", "state", "inc", "follows" if has_master else "share", "keys", "hints", "seen by"]
     ]
     unchecked = {name for check in report.skipped_checks for name in check.nodes}
-    rows += [
-        [
-            node.name,
-            "cut off" if node.cut_off else "hung" if node.stuck else node.state,
-            "-" if node.incarnation is None else str(node.incarnation),
-            _format_master(node.rule)
-            if has_master
-            else "-"
-            if node.share is None
-            else f"{100 * node.share:.1f}%",
-            "-"
-            if node.keys is None or (not node.keys and node.name in unchecked)
-            else str(node.keys),
-            "-" if node.hints is None else str(node.hints),
-            _format_peer_views(node),
-        ]
-        for node in report.nodes
-    ]
+    for node in report.nodes:
+        state = "cut off" if node.cut_off else "hung" if node.stuck else node.state
+        share = None if node.share is None else f"{100 * node.share:.1f}%"
+        role = _format_master(node.rule) if has_master else share
+        keys = None if not node.keys and node.name in unchecked else node.keys
+        cells = node.name, state, node.incarnation, role, keys, node.hints, _format_peer_views(node)
+        rows.append(["-" if cell is None else str(cell) for cell in cells])
     if report.architecture is None:  # Omit the columns that an external system doesn't report.
-        columns = [
-            column
-            for column in range(7)
-            if column < 2 or column == 6 or _column_has_data(rows, column)
-        ]
+        has_data = [any(row[i] not in ("-", "0.0%") for row in rows[1:]) for i in range(7)]
+        columns = [i for i in range(7) if i in (0, 1, 6) or has_data[i]]
         rows = [[row[column] for column in columns] for row in rows]
         rows[0].append("details")
         for row, node in zip(rows[1:], report.nodes, strict=True):
@@ -277,10 +262,6 @@ def _split_causes(report: Status) -> str:
     )
 
 
-def _column_has_data(rows: list[list[str]], column: int) -> bool:
-    return any(row[column] not in ("-", "0.0%") for row in rows[1:])
-
-
 def _format_master(master_status: RuleStatus | None) -> str:
     """Format the master that a node follows, or "MASTER" if the node is the master."""
     if master_status is None:
@@ -332,9 +313,5 @@ def _format_peer_views(node: NodeStatus) -> str:
     if len(observers_by_state) == 1:
         state, observers = next(iter(observers_by_state.items()))
         return f"{state} by {len(observers)}"
-    return (
-        ", ".join(
-            f"{state} by {' '.join(observers)}" for state, observers in observers_by_state.items()
-        )
-        or "-"
-    )
+    views = [f"{state} by {' '.join(names)}" for state, names in observers_by_state.items()]
+    return ", ".join(views) or "-"

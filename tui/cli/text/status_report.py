@@ -305,18 +305,9 @@ def status(view: ClusterView, now: int) -> Status:
     membership = agreement(view, now)
     table = common_ring(view.nodes, now)
     owned = owned_partitions(view, table, membership) if table is not None else {}
-    replica_counts = {name: len(partitions) for name, partitions in owned.items()}
     total = sum(replicas_per_member(table).values()) if table is not None else 0
-    nodes = [
-        _node_status(
-            view,
-            node,
-            membership,
-            now,
-            _replica_share(view, replica_counts.get(node.name, 0), total),
-        )
-        for node in view.nodes.values()
-    ]
+    shares = {name: _replica_share(view, len(owned.get(name, ())), total) for name in view.nodes}
+    nodes = [_node_status(view, n, membership, now, shares[n.name]) for n in view.nodes.values()]
     if secret := find_secret_mismatch(view, membership, now):
         nodes = [replace(node, other_secret=node.name in secret.nodes) for node in nodes]
     alerts, observed, engine = alarms(view, now), view.observed, engine_info(view)
@@ -528,14 +519,12 @@ def _node_status(
     reporting = node.name in membership.observers
     is_native = engine_info(view) is None
     has_master_info = is_native or any(n.rule.leads for n in nodes.values())
-    known = [belief for belief in beliefs.values() if belief is not None]
+    known = [node, *(belief for belief in beliefs.values() if belief is not None)]
     return NodeStatus(
         name=node.name,
         state=state.word,
-        incarnation=max([node.incarnation, *(belief.incarnation for belief in known)])
-        if is_native
-        else None,
-        epoch=max([node.epoch, *(belief.epoch for belief in known)]) if is_native else None,
+        incarnation=max(each.incarnation for each in known) if is_native else None,
+        epoch=max(each.epoch for each in known) if is_native else None,
         share=share,
         keys=node.keys if reporting and reports(view, "keys") else None,
         hints=sum(depth.count for depth in node.hints)
