@@ -119,21 +119,17 @@ def _arrow_key_actions(scene: Scene, screen: ScreenName) -> list[FooterAction]:
     label = _VERTICAL.get(screen, "node")
     observed = scene.view.observed
     shows_nodes = screen == "rooms" and not reports(scene.view, "rooms")
+    arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
     if screen == "key" and engine_info(scene.view) is not None:
-        keys = FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)
-        return [keys] * (len(scene.inspection.offered) > 1)
+        return arrows * (len(scene.inspection.offered) > 1)
     if (screen == "flow" and observed.links) or shows_nodes:
         return [FooterAction("↑↓", ("node",), ("previous_node", "next_node"), rank)]
-    arrows = [FooterAction("↑↓", (label,), ("previous_node", "next_node"), rank)]
+    labels = _HORIZONTAL.get(screen)
     if screen == "ring" and observed.rings:
-        arrows.append(
-            FooterAction("←→", (observed.rings[0].layout.terms.range,), ("left", "right"), 1)
-        )
+        labels = (observed.rings[0].layout.terms.range,)
     elif screen == "flow" and scene.story_selection.true_scale:
-        arrows.append(FooterAction("←→", ("cause, effect", "cause"), ("left", "right"), 1))
-    elif screen in _HORIZONTAL:
-        arrows.append(FooterAction("←→", _HORIZONTAL[screen], ("left", "right"), 1))
-    return arrows
+        labels = ("cause, effect", "cause")
+    return [*arrows, FooterAction("←→", labels, ("left", "right"), 1)] if labels else arrows
 
 
 def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
@@ -152,20 +148,20 @@ def _ranked_shortcuts(scene: Scene, screen: ScreenName) -> dict[Action, int]:
         return {"find": 1, "write": 1, "only": 3, "start": 4, "kill": 5, "replay": 6, **time}
     selected = scene.selected is not None
     down = start_target(scene.view, scene.selected) is not None
-    troubled = down or has_cut_links(scene.view)
+    has_fault = down or has_cut_links(scene.view)
     ranks: dict[Action, int] = {"run": 0, "find": 1, "applications": 1, "start": 1, "log": 2}
     observed = scene.view.observed
     if len(observed.groups if screen == "matrix" else observed.rings) > 1:
         ranks["next_ring"] = 1
-    if not troubled or (selected and not down):
-        ranks["kill"] = 2 if not troubled else 5
+    if not has_fault or (selected and not down):
+        ranks["kill"] = 2 if not has_fault else 5
     ranks |= {
-        "replay": 2 if troubled or not scene.can_inject_faults else 4,
+        "replay": 2 if has_fault or not scene.can_inject_faults else 4,
         "write": 2 if not down else 3,
     }
     if screen == "ring":
         ranks |= {"replay": 6, "write": 5}
-    if not troubled:
+    if not has_fault:
         ranks["add"] = 6 if selected else 4
     if selected:
         ranks |= {"kill": ranks.get("kill", 5), "pause": 5, "isolate": 5, "node": 5}

@@ -55,10 +55,10 @@ def apply_edit_key(line: TypedLine, key: str) -> TypedLine | None:
     match key:
         case "escape":
             return None
+        case "backspace" | "ctrl+h" if not text:
+            return None
         case "backspace" | "ctrl+h":
-            return (
-                TypedLine(line.kind, text[: at - 1] + text[at:], at - 1) if at else _emptied(line)
-            )
+            return TypedLine(line.kind, text[: at - 1] + text[at:], at - 1) if at else line
         case "delete":
             return TypedLine(line.kind, text[:at] + text[at + 1 :], at)
         case "ctrl+u":
@@ -75,10 +75,6 @@ def apply_edit_key(line: TypedLine, key: str) -> TypedLine | None:
             return replace(line, cursor=len(text))
         case _:
             return line
-
-
-def _emptied(line: TypedLine) -> TypedLine | None:
-    return line if line.text else None
 
 
 def browse_history(line: TypedLine, history: list[str], step: int) -> TypedLine:
