@@ -1,4 +1,4 @@
-"""Builds the inputs that the behaviour tests and the wording tests of the commands share."""
+"""Test data and helpers that several tests of the command line share."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def place(
     return node, RoomRow(name, "quiz", Token(3, node, 1), state, 100, queue, 7, NodeId(to))
 
 
-def judged(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
+def rooms_report(*places: Place, silent: tuple[NodeId, ...] = ()) -> RoomsReport:
     return rooms(describe_rooms(ClusterRooms(places, silent)))
 
 
@@ -73,9 +73,11 @@ def quiz(*words: str) -> FlowSpec:
 FIVE = [NodeId(f"n{i}") for i in range(1, 6)]
 
 
-def incidents_at(at: int, tell: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
-    """Return the incident report at one moment of a scenario, without the facts about injected faults."""
-    facts = [f for f in tell() if f.at <= at and f.node not in (LAB, OBSERVER)]
+def incidents_at(at: int, make_facts: Callable[[], tuple[Fact, ...]] = story) -> IncidentsDocument:
+    """Return the `incidents` report at time `at` of a scripted failure. The report uses only the
+    nodes' own events, and not those of the fault injector.
+    """
+    facts = [f for f in make_facts() if f.at <= at and f.node not in (LAB, OBSERVER)]
     return incidents(FailureHistory(facts, FIVE, [], {}), at)
 
 

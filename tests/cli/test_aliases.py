@@ -1,4 +1,4 @@
-"""Standard option names, and the original names and abbreviations that they must not break."""
+"""Tests that renamed options still accept their old names and abbreviations."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def test_both_names_of_an_option_have_the_same_effect(
 def test_every_abbreviation_of_the_last_release_selects_the_same_option() -> None:
     checked = 0
     for command, arguments in json.loads(RELEASED_COMMANDS.read_text()).items():
-        # The saved option list of a release lacks the options that the parser adds on demand.
+        # The parser adds the options of `kv update` lazily, so the saved list lacks them.
         if command == "kv update":
             continue
         parser = parser_of(command)
@@ -88,8 +88,8 @@ def test_a_standard_name_can_be_abbreviated() -> None:
 def test_admin_and_hurt_are_the_same_token_scope(tmp_path: Path) -> None:
     path = tmp_path / "tokens.txt"
     path.write_text("".join(f"{scope} {scope * 4}\n" for scope in ("write", "admin", "hurt")))
-    write, admin, hurt = (rank for _, rank in Tokens(path)._tokens)
-    assert write < admin == hurt
+    write, admin, faults = (rank for _, rank in Tokens(path)._tokens)
+    assert write < admin == faults
 
 
 def test_token_file_and_secret_file_are_the_same_setting(tmp_path: Path) -> None:

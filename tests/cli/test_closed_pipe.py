@@ -43,10 +43,10 @@ def test_status_exit_code_reflects_health_with_a_closed_pipe(
 def test_error_keeps_its_exit_code_with_a_closed_pipe(
     monkeypatch: pytest.MonkeyPatch, how: tuple[str, ...]
 ) -> None:
-    def nobody(_: str) -> None:
+    def unreachable(_: str) -> None:
         raise CommandError("no node answers there", EXIT_UNREACHABLE)
 
-    monkeypatch.setattr(inspection, "cluster_view", nobody)
+    monkeypatch.setattr(inspection, "cluster_view", unreachable)
     assert unread(monkeypatch, "status", "7400", *how) == EXIT_UNREACHABLE
     assert unread(monkeypatch, "status", "7400", "--bogus") == EXIT_USAGE
 

@@ -41,10 +41,10 @@ def nodes() -> Generator[list[dict[str, Any]]]:
             ready = [json.loads(process.stdout.readline()) for _ in range(3)]
             deadline = time.monotonic() + 30
             while True:
-                said = run_json("status", ready[0]["window"])
-                if said["agree"] and [n["state"] for n in said["nodes"]] == ["alive"] * 3:
+                output = run_json("status", ready[0]["window"])
+                if output["agree"] and [n["state"] for n in output["nodes"]] == ["alive"] * 3:
                     break
-                assert time.monotonic() < deadline, said
+                assert time.monotonic() < deadline, output
             yield ready
         finally:
             process.terminate()
@@ -66,16 +66,16 @@ def test_up_prints_the_addresses_of_each_node(nodes: list[dict[str, Any]]) -> No
 
 @pytest.mark.slow
 def test_status_json_has_the_documented_keys(at: str, nodes: list[dict[str, Any]]) -> None:
-    said = run_json("status", at)
-    assert {"verdict", "agree", "fine", "nodes", "incidents", "ring"} <= set(said)
-    assert (said["agree"], said["fine"]) == (True, True)
-    for node, ready in zip(said["nodes"], nodes, strict=True):
+    output = run_json("status", at)
+    assert {"verdict", "agree", "fine", "nodes", "incidents", "ring"} <= set(output)
+    assert (output["agree"], output["fine"]) == (True, True)
+    for node, ready in zip(output["nodes"], nodes, strict=True):
         promised = {"name", "state", "incarnation", "epoch", "share", "keys", "hints", "seen_by"}
         assert promised <= set(node)
         assert node["name"] == ready["name"]
         assert set(node["seen_by"].values()) == {"alive"}
-    assert sum(node["share"] for node in said["nodes"]) == pytest.approx(1, abs=0.001)
-    assert {"partitions", "n", "digest"} <= set(said["ring"])
+    assert sum(node["share"] for node in output["nodes"]) == pytest.approx(1, abs=0.001)
+    assert {"partitions", "n", "digest"} <= set(output["ring"])
     assert run("status", at).returncode == 0
 
 
@@ -98,9 +98,9 @@ def test_binary_value_round_trips(at: str, nodes: list[dict[str, Any]]) -> None:
     assert got.returncode == 0
     assert got.stdout == value
     assert b'"primaries":' in got.stderr
-    said = run_json("kv", "get", key, "--at", at)
-    assert b64decode(said["value"]) == value
-    assert said["proof"]["outcome"] == "ok"
+    output = run_json("kv", "get", key, "--at", at)
+    assert b64decode(output["value"]) == value
+    assert output["proof"]["outcome"] == "ok"
 
 
 @pytest.mark.slow
@@ -170,12 +170,14 @@ def test_fault_for_an_unknown_node_lists_the_known_nodes(at: str) -> None:
 
 @pytest.mark.slow
 def test_printed_context_and_address_work_for_a_delete(at: str) -> None:
-    window = f"http://{at}/"
-    run("kv", "put", "greeting", "hello", "--at", window)
-    got = run("kv", "get", "greeting", "--at", window)
+    http_address = f"http://{at}/"
+    run("kv", "put", "greeting", "hello", "--at", http_address)
+    got = run("kv", "get", "greeting", "--at", http_address)
     context = got.stderr.decode().split()[-1]
-    assert run("kv", "delete", "greeting", "--at", window, "--context", context).returncode == 0
-    assert run("kv", "get", "greeting", "--at", window).returncode == 1
+    assert (
+        run("kv", "delete", "greeting", "--at", http_address, "--context", context).returncode == 0
+    )
+    assert run("kv", "get", "greeting", "--at", http_address).returncode == 1
 
 
 @pytest.mark.slow
@@ -190,17 +192,17 @@ def test_room_is_reachable_from_any_node_and_listed_on_its_host(
     ask = '{"ask": {"number": 1, "question": "2+2?", "choices": ["3", "4"], "right": 1}}'
     assert json.loads(run("room", other, "friday", "call", ask).stdout) == {"question": 1}
     answer = b'{"answer": {"player": "ada", "question": 1, "choice": 1}}'
-    said = run("room", at, "friday", "call", "-", "--again", given=answer)
-    assert said.stdout == b'{"right":true,"score":10,"again":false}\n'
+    output = run("room", at, "friday", "call", "-", "--again", given=answer)
+    assert output.stdout == b'{"right":true,"score":10,"again":false}\n'
     crashed = run("room", at, "friday", "call", '{"crash": {}}')
     assert (crashed.returncode, crashed.stdout) == (1, b"")
     assert b"friday" in crashed.stderr
     # The command runs in a new process, which reads the routing table from the cache.
-    told = run_json("room", other, "friday")
-    assert told["reply"]["scores"] == {"ada": 10}
-    assert told["token"]["number"] == 2
+    result = run_json("room", other, "friday")
+    assert result["reply"]["scores"] == {"ada": 10}
+    assert result["token"]["number"] == 2
     found = run_json("rooms", other)
-    assert [(room["room"], room["node"]) for room in found["rooms"]] == [("friday", told["node"])]
+    assert [(room["room"], room["node"]) for room in found["rooms"]] == [("friday", result["node"])]
     assert (found["names"], found["fine"]) == (1, True)
     assert run("rooms", at).returncode == 0
     assert run("room", at, "friday", "call", '{"dance": {}}').returncode == 2

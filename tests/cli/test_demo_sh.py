@@ -134,8 +134,8 @@ def test_only_the_first_run_installs(checkout: Checkout) -> None:
 
 
 def test_script_passes_its_name_to_the_program(checkout: Checkout) -> None:
-    tell = STUB_PYTHON.replace('"ran $@"', '"$MASTERLESS_PROG"')
-    checkout.tool("stub-python", tell)
+    script = STUB_PYTHON.replace('"ran $@"', '"$MASTERLESS_PROG"')
+    checkout.tool("stub-python", script)
     assert checkout.run("status").stdout == "./demo.sh\n"
 
 
@@ -170,7 +170,9 @@ def test_environment_is_recreated_if_its_python_was_removed(
 
 
 def test_tests_run_after_the_checkout_is_moved(checkout: Checkout) -> None:
-    """The shebang of an installed script contains the absolute path of its Python."""
+    """Moving the checkout breaks installed scripts, whose shebang has an absolute path. The tests
+    must still run.
+    """
     checkout.run()
     for name, first in (
         ("ruff", "/bin/sh"),
@@ -365,10 +367,10 @@ def test_docs_invoke_the_program_as_demo_sh() -> None:
     assert "./demo.sh" in code
     assert re.findall(r"(?m)^ *masterless [a-z-].*$", code) == []
     called = set(re.findall(r"demo\.sh ([a-z]+)", text)) - {"test"}
-    told = subprocess.run(
+    result = subprocess.run(
         [sys.executable, str(ROOT / "masterless.py"), "--help"],
         capture_output=True,
         text=True,
         check=True,
     )
-    assert called <= set(told.stdout.split())
+    assert called <= set(result.stdout.split())

@@ -44,7 +44,9 @@ def done(*words: str | Path, **options: object) -> subprocess.CompletedProcess[s
 
 
 def interpreter(name: str) -> str:
-    """Return the interpreter's path, or "" if it is missing. pyenv runs only the selected versions."""
+    """Return the path of a Python interpreter, or "" if it isn't installed. The lookup enables
+    every version that pyenv has.
+    """
     if shutil.which(name) is None:
         return ""
     versions = Path(os.environ.get("PYENV_ROOT", Path.home() / ".pyenv"), "versions")
@@ -59,7 +61,7 @@ def interpreter(name: str) -> str:
 
 
 def build(folder: Path, *options: str) -> Path:
-    """Build a wheel from a copy, because the build leaves files beside the sources."""
+    """Build a wheel from a copy of the checkout, because building adds files to the source tree."""
     copy = folder / "sources"
     copy.mkdir()
     for name in SOURCES:
@@ -99,7 +101,9 @@ def installed(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def run_installed(bin_: Path, line: str, home: Path) -> subprocess.CompletedProcess[str]:
-    """Run a command line in which HOST:PORT and Erlang's port mapper refuse connections."""
+    """Run the installed program with no cluster, so that its connections to HOST:PORT and to
+    Erlang's port mapper are refused.
+    """
     (home / ".erlang.cookie").write_text("cookie")
     (home / ".erlang.cookie").chmod(0o600)
     with refusing_address() as address:
@@ -149,7 +153,7 @@ ARGUMENTS = {
     "help": "rooms",
     "completion": "bash",
 }
-"""Arguments that make a command end soon. All other commands take only an address."""
+"""Arguments that make each command exit quickly. Unlisted commands need only an address."""
 
 
 def commands() -> list[str]:
@@ -176,7 +180,7 @@ def test_every_import_in_the_wheel_works(wheel: Path, installed: Path, tmp_path:
     modules: set[str] = set()
     with zipfile.ZipFile(wheel) as archive:
         for name in archive.namelist():
-            # The build backend runs only in the build's own environment.
+            # Skip the build backend, whose dependencies are installed only during a build.
             if name.endswith(".py") and "/compiled/" not in name:
                 modules |= imported_modules(archive.read(name))
     assert {"aiohttp", "cassandra.protocol", "plotext"} <= modules

@@ -1,4 +1,6 @@
-"""Tests of commands without a cluster: prompt one-line errors and correct exit statuses."""
+"""Tests that commands without a reachable cluster fail quickly, with a one-line error and the
+correct exit status.
+"""
 
 from __future__ import annotations
 
@@ -144,7 +146,7 @@ def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str
 
 
 @pytest.mark.parametrize(
-    ("words", "said"),
+    ("words", "message"),
     [
         (["kv", "put", "k", "-", "--at", NOBODY], "standard input is closed"),
         (["room", NOBODY, "r1", "call", "-"], "standard input is closed"),
@@ -152,12 +154,12 @@ def test_arguments_after_double_dash_are_not_options(words: str, taken: dict[str
     ],
 )
 @pytest.mark.wording
-def test_closed_stdin_gives_a_one_line_error(words: list[str], said: str) -> None:
+def test_closed_stdin_gives_a_one_line_error(words: list[str], message: str) -> None:
     """Cron and some service managers start commands with standard input closed."""
     closed = ["sh", "-c", 'exec "$@" <&-', "sh", sys.executable, str(ROOT / "masterless.py")]
     ran = subprocess.run([*closed, *words], capture_output=True, text=True, timeout=60, check=False)
     assert (ran.returncode, ran.stderr.count("\n")) == (2, 1), ran.stderr
-    assert said in ran.stderr
+    assert message in ran.stderr
 
 
 def test_options_without_a_command_go_to_demo(capsys: pytest.CaptureFixture[str]) -> None:
@@ -194,9 +196,11 @@ def test_unreachable_address_prints_one_line_and_exits_with_3(words: list[str]) 
 
 
 def test_write_without_a_response_has_an_unknown_outcome() -> None:
-    """The server resembles a node after SIGSTOP, whose socket accepts data that is read later."""
+    """The fake server accepts the write but never responds, like a node that SIGSTOP has paused.
+    Such a node could still apply the write later.
+    """
 
-    def told(method: str, at: str) -> str:
+    def error_message(method: str, at: str) -> str:
         with pytest.raises(CommandError) as refused:
             send_request(at, method, "/kv/k", b"v", timeout_s=0.1)
         assert refused.value.code == 3
@@ -205,9 +209,9 @@ def test_write_without_a_response_has_an_unknown_outcome() -> None:
 
     with socket.create_server(("127.0.0.1", 0)) as stopped:
         at = f"127.0.0.1:{stopped.getsockname()[1]}"
-        assert told("PUT", at) == "outcome-unknown"
-        assert told("GET", at) == "hangs"
-    assert told("PUT", NOBODY) == "connection-refused"
+        assert error_message("PUT", at) == "outcome-unknown"
+        assert error_message("GET", at) == "hangs"
+    assert error_message("PUT", NOBODY) == "connection-refused"
 
 
 @pytest.mark.parametrize("begun", [b"HTTP/1.1 200 OK\r\nX: ", b"HTTP/1.1 200 OK\r\n\r\n{"])
@@ -236,7 +240,7 @@ def test_trickling_response_times_out(begun: bytes) -> None:
 def test_response_is_read_while_it_arrives_fast_enough(
     monkeypatch: pytest.MonkeyPatch, size: int, lasts_s: int
 ) -> None:
-    """The server sends its response in 20 parts, one per second."""
+    """The fake server sends its response slowly, in 20 parts that are one second apart."""
     clock = [0.0]
 
     class Parts(RawIOBase):

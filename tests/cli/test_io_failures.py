@@ -21,8 +21,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.xdist_group("real"
 ROOT = Path(__file__).parents[2]
 COMMAND = [sys.executable, str(ROOT / "masterless.py")]
 FILE_BYTES_MAX = 40_000
-"""File size limit in bytes. It is smaller than the first snapshots of three nodes in a recording.
-"""
+"""File size limit in bytes, which a recording of three nodes exceeds as soon as it starts."""
 
 
 def small_disk() -> None:
@@ -40,7 +39,7 @@ def processes_of(parent: int) -> set[int]:
 
 
 @pytest.fixture
-def window() -> Generator[str]:
+def http_address() -> Generator[str]:
     """Yield the HTTP address of one node in a three-node cluster."""
     with subprocess.Popen(
         [*COMMAND, "up", "3", "--json"], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE
@@ -52,16 +51,18 @@ def window() -> Generator[str]:
             process.terminate()
 
 
-def test_full_disk_stops_record_with_an_error_and_a_valid_file(window: str, tmp_path: Path) -> None:
+def test_full_disk_stops_record_with_an_error_and_a_valid_file(
+    http_address: str, tmp_path: Path
+) -> None:
     path = tmp_path / "full.rec"
     ran = subprocess.run(
-        [*COMMAND, "record", window, str(path), "--for", "120"],
+        [*COMMAND, "record", http_address, str(path), "--for", "120"],
         capture_output=True,
         text=True,
         timeout=180,
         check=False,
         preexec_fn=small_disk,
-        # The limit would also truncate bytecode files.
+        # Don't write .pyc files, because the file size limit would truncate them.
         env={**os.environ, "PYTHONDONTWRITEBYTECODE": "1"},
     )
     assert ran.returncode == 1, ran
@@ -102,16 +103,16 @@ def test_closed_pipe_stops_the_demo_and_its_nodes() -> None:
         except subprocess.TimeoutExpired:
             process.send_signal(signal.SIGKILL)
             raise
-        said = process.stderr.read().decode()
-    assert "Traceback" not in said
-    assert "BrokenPipe" not in said
+        output = process.stderr.read().decode()
+    assert "Traceback" not in output
+    assert "BrokenPipe" not in output
     assert code in {0, 1, 128 + signal.SIGPIPE}
     assert not [pid for pid in nodes if os.path.exists(f"/proc/{pid}")]
 
 
-def test_closed_pipe_stops_inspect_on_an_idle_cluster(window: str) -> None:
+def test_closed_pipe_stops_inspect_on_an_idle_cluster(http_address: str) -> None:
     with subprocess.Popen(
-        [*COMMAND, "inspect", window, "--plain"],
+        [*COMMAND, "inspect", http_address, "--plain"],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

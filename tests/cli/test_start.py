@@ -62,7 +62,7 @@ def test_interrupt_during_startup_exits_silently(checkout: Path, word: str) -> N
         command = [str(checkout / "demo.sh"), word, *where]
         ends = pool.map(partial(interrupted, command), DELAYS_S)
         fine = (130, -signal.SIGINT, 0) if word == "--help" else (130, -signal.SIGINT)
-        assert [(code, said) for code, said in ends if code not in fine or said] == []
+        assert [(code, output) for code, output in ends if code not in fine or output] == []
 
 
 def test_ignored_sigint_stays_ignored(checkout: Path) -> None:
@@ -105,15 +105,15 @@ def test_error_names_a_package_that_overwrote_masterless_files(tmp_path: Path) -
     (theirs / "top_level.txt").write_text("cluster\n", encoding="utf-8")
     ran = started(tmp_path)
     assert ran.returncode == 1
-    (said,) = ran.stderr.splitlines()
-    assert "other " in said
-    assert str(tmp_path) in said
-    assert "uv tool install" in said
+    (output,) = ran.stderr.splitlines()
+    assert "other " in output
+    assert str(tmp_path) in output
+    assert "uv tool install" in output
 
 
 def asked(make: Callable[[str], list[str]], answer: bytes) -> str:
-    """Return a command's stderr for a server that sends `answer` and disconnects, or hangs if it is
-    empty.
+    """Run a command against a fake server, and return the command's stderr. The server sends
+    `answer` and disconnects. If `answer` is empty, the server never responds.
     """
     over = Event()
 
@@ -143,9 +143,9 @@ def test_wait_longer_than_a_second_prints_the_address(word: str, tmp_path: Path)
     file = [str(tmp_path / "a.rec")] if word == "record" else ["--plain"]
     where: list[str] = []
 
-    def words(window: str) -> list[str]:
-        where.append(window)
-        return [word, window, *file]
+    def words(http_address: str) -> list[str]:
+        where.append(http_address)
+        return [word, http_address, *file]
 
     first, *rest = asked(words, b"").splitlines()
     assert where[0] in first
@@ -153,5 +153,5 @@ def test_wait_longer_than_a_second_prints_the_address(word: str, tmp_path: Path)
 
 
 def test_fast_response_prints_no_progress_message() -> None:
-    said = asked(lambda window: ["inspect", window, "--plain"], b"nonsense\r\n\r\n")
-    assert len(said.splitlines()) == 1
+    output = asked(lambda http_address: ["inspect", http_address, "--plain"], b"nonsense\r\n\r\n")
+    assert len(output.splitlines()) == 1

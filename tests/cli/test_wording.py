@@ -1,4 +1,4 @@
-"""Pins the wording of the commands' output. Each row has a scenario and phrases of its text."""
+"""Checks the exact wording of command output. Each case lists phrases that must appear."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ from tests.cli.scenarios import (
     N2,
     N10,
     incidents_at,
-    judged,
     missing,
     place,
     quiz,
+    rooms_report,
     stage_reply,
     view_of,
 )
@@ -65,7 +65,9 @@ N3, N4 = NodeId("n3"), NodeId("n4")
 
 def blocked_room() -> list[str]:
     node, row = place("a")
-    return rooms_text(judged((node, replace(row, keep="checkpoint", blocked=True)), place("b")))
+    return rooms_text(
+        rooms_report((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
+    )
 
 
 def nodes_without_rooms() -> list[str]:
@@ -143,25 +145,27 @@ def plans_and_drain() -> list[str]:
 
 
 WORDING: dict[str, tuple[Callable[[], list[str]], list[str]]] = {
-    "rooms-none": (lambda: rooms_text(judged()), ["No rooms are open."]),
+    "rooms-none": (lambda: rooms_text(rooms_report()), ["No rooms are open."]),
     "rooms-twice": (
-        lambda: rooms_text(judged(place("a"), place("b"), place("b", N2))),
+        lambda: rooms_text(rooms_report(place("a"), place("b"), place("b", N2))),
         ["2 rooms on 2 nodes, b runs on MULTIPLE nodes."],
     ),
     "rooms-moving": (
-        lambda: rooms_text(judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))),
+        lambda: rooms_text(
+            rooms_report(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
+        ),
         ["1 room on 2 nodes, 1 is starting or moving.", "moving to n2"],
     ),
     "rooms-one-failed": (
-        lambda: rooms_text(judged(place("a"), place("b", N2, "failed"))),
+        lambda: rooms_text(rooms_report(place("a"), place("b", N2, "failed"))),
         ["2 rooms on 1 node, b was stopped after too many crashes."],
     ),
     "rooms-many-failed": (
-        lambda: rooms_text(judged(*(place(name, N1, "failed") for name in "abcd"))),
+        lambda: rooms_text(rooms_report(*(place(name, N1, "failed") for name in "abcd"))),
         ["4 rooms, 4 rooms were stopped after too many crashes."],
     ),
     "rooms-silent": (
-        lambda: rooms_text(judged(place("a"), silent=(N2, N10))),
+        lambda: rooms_text(rooms_report(place("a"), silent=(N2, N10))),
         [
             "1 room on 1 node, with exactly one instance; n2 n10 did not respond, so the list might be incomplete."
         ],

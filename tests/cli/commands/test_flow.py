@@ -1,4 +1,4 @@
-"""Tests of the `flow` command: declaring pipelines and merging the responses of the nodes."""
+"""Tests of `flow`: starting stream-processing pipelines and merging the nodes' statistics."""
 
 from __future__ import annotations
 
@@ -42,9 +42,9 @@ def test_usage_error_prints_one_line(
     words: tuple[str, ...], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(["flow", "127.0.0.1:9", *words]) == 2
-    heard = capsys.readouterr()
-    assert heard.out == ""
-    assert len(heard.err.splitlines()) == 1
+    captured = capsys.readouterr()
+    assert captured.out == ""
+    assert len(captured.err.splitlines()) == 1
 
 
 def test_stages_are_read_from_their_nodes_and_unreachable_nodes_are_listed() -> None:
@@ -93,12 +93,12 @@ def test_timed_pipeline_ends_with_totals_once_its_queues_are_empty() -> None:
 
 
 def test_two_polls_give_a_rate_and_the_queue_length() -> None:
-    spec, looks = quiz("--way", "unbounded"), PipelineWatch()
-    looks.record_and_format(
+    spec, watch = quiz("--way", "unbounded"), PipelineWatch()
+    watch.record_and_format(
         merge_flows({"n2": stage_reply(spec, "n2", 1, queue=800, limit=200_000, left=200)}),
         1_000_000,
     )
-    lines = looks.record_and_format(
+    lines = watch.record_and_format(
         merge_flows({"n2": stage_reply(spec, "n2", 1, queue=1_600, limit=200_000, left=400)}),
         2_000_000,
     )

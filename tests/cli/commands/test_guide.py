@@ -156,7 +156,7 @@ def test_files_and_folders_are_completed(capsys: pytest.CaptureFixture[str]) -> 
 def test_bash_completes_an_address_beyond_its_colon(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Bash treats a colon as the end of a word."""
+    """Completion must handle HOST:PORT, although bash splits words at a colon."""
     if shutil.which("bash") is None:
         pytest.skip("bash is not installed")
     program = tmp_path / "masterless"

@@ -1,4 +1,4 @@
-"""Tests of the `incidents` command, which reports failures from the nodes' own records."""
+"""Tests of the `incidents` command, which lists node failures from the nodes' event logs."""
 
 from __future__ import annotations
 
@@ -26,20 +26,20 @@ COMMAND = [sys.executable, str(Path(__file__).parents[3] / "masterless.py")]
 
 
 def test_healthy_cluster_has_no_incidents() -> None:
-    said = incidents_at(QUIET)
-    assert (said.open, said.incidents) == (0, [])
-    assert len(incidents_text(said)) == 1
+    report = incidents_at(QUIET)
+    assert (report.open, report.incidents) == (0, [])
+    assert len(incidents_text(report)) == 1
 
 
 def test_open_incident_reports_its_stages_and_what_it_waits_for() -> None:
-    said = incidents_at(DEAD)
-    assert said.open == 1
-    stages = {stage.name: stage for stage in said.incidents[0].stages}
+    report = incidents_at(DEAD)
+    assert report.open == 1
+    stages = {stage.name: stage for stage in report.incidents[0].stages}
     assert list(stages) == list(STAGES)
     assert (stages["dead"].state, stages["dead"].witness) == ("done", "n5")
     assert stages["dead"].causes[0][0] == "n5"
     assert (stages["hints"].state, stages["back"].state) == ("open", "pending")
-    text = "\n".join(incidents_text(said))
+    text = "\n".join(incidents_text(report))
     assert stages["hints"].waiting_on in text
     assert {"60", "n4", "n1", "n3", "n5"} <= set(stages["hints"].waiting_on.split())
 
@@ -82,13 +82,13 @@ def test_unreachable_nodes_and_dropped_facts_are_reported() -> None:
 
 
 def test_json_has_the_documented_keys() -> None:
-    said = json.loads(to_json(incidents_at(DEAD)))
-    assert {"at", "open", "reporting", "silent", "forgotten", "incidents", "cause"} == set(said)
+    report = json.loads(to_json(incidents_at(DEAD)))
+    assert {"at", "open", "reporting", "silent", "forgotten", "incidents", "cause"} == set(report)
     promised = {"subject", "epoch", "fault", "open", "summary", "began", "ended", "took_us"}
-    assert promised <= set(said["incidents"][0])
-    moments = [moment["name"] for moment in said["incidents"][0]["milestones"]]
+    assert promised <= set(report["incidents"][0])
+    moments = [moment["name"] for moment in report["incidents"][0]["milestones"]]
     assert moments == ["fault", "missed probe", "confirmed", "fallback write"]
-    stage = said["incidents"][0]["stages"][0]
+    stage = report["incidents"][0]["stages"][0]
     assert {"name", "state", "began", "took_us", "witness", "causes", "waiting_on"} <= set(stage)
 
 

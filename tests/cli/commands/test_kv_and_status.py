@@ -29,8 +29,8 @@ from tui.cli.text.status_report import status
 from tui.view.model import NodeView
 
 
-@pytest.fixture(scope="module", name="stranger")
-def _stranger() -> Generator[str]:
+@pytest.fixture(scope="module", name="other_server")
+def _other_server() -> Generator[str]:
     """Yield the address of a non-masterless HTTP server that returns `{}`, or `[1, 2]` for writes."""
 
     class Answers(BaseHTTPRequestHandler):
@@ -94,13 +94,13 @@ def test_value_gets_a_trailing_newline_only_on_a_terminal() -> None:
 
 def test_control_characters_are_replaced_on_a_terminal(capsys: pytest.CaptureFixture[str]) -> None:
     """Unescaped control characters would let any writer of a key control the reader's terminal."""
-    said = HELLO._replace(body="\x1b]0;mine\x07 \x9b31m tä\tb\n".encode())
-    assert kv_stdout_bytes(said, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
-    assert kv_stdout_bytes(said, for_terminal=False) == said.body
+    result = HELLO._replace(body="\x1b]0;mine\x07 \x9b31m tä\tb\n".encode())
+    assert kv_stdout_bytes(result, for_terminal=True).decode() == "·]0;mine· ·31m tä\tb\n"
+    assert kv_stdout_bytes(result, for_terminal=False) == result.body
     warn("n1 refused: \x1b[2J")
     show(["n1", "\x1b[2J"])
-    told = capsys.readouterr()
-    assert "\x1b" not in told.out + told.err
+    report = capsys.readouterr()
+    assert "\x1b" not in report.out + report.err
     assert [note.split()[-1] for note in kv_stderr_lines(HELLO)] == ['{"outcome":"ok"}', "ga1u"]
 
 
@@ -186,22 +186,22 @@ def test_invalid_update_prints_a_one_line_error(
     words: list[str], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert masterless.main(update(*words)) == 2
-    said = capsys.readouterr()
-    assert said.out == ""
-    assert says in said.err
-    assert len(said.err.splitlines()) == 1
+    result = capsys.readouterr()
+    assert result.out == ""
+    assert says in result.err
+    assert len(result.err.splitlines()) == 1
 
 
 def test_output_uses_the_invoked_program_name(
-    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], stranger: str
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], other_server: str
 ) -> None:
     monkeypatch.setenv("MASTERLESS_PROG", "./demo.sh")
     with pytest.raises(SystemExit):
         masterless.main(["--help"])
-    said = capsys.readouterr().out
-    assert "usage: ./demo.sh" in said
-    assert "\n  ./demo.sh " in said, "the examples use the name too"
-    assert masterless.main(["status", stranger]) == 3
+    result = capsys.readouterr().out
+    assert "usage: ./demo.sh" in result
+    assert "\n  ./demo.sh " in result, "the examples use the name too"
+    assert masterless.main(["status", other_server]) == 3
     assert capsys.readouterr().err.startswith("./demo.sh: ")
 
 
@@ -231,30 +231,30 @@ def test_output_uses_the_invoked_program_name(
     ],
 )
 def test_server_that_is_not_a_node_is_reported(
-    words: str, stranger: str, capsys: pytest.CaptureFixture[str]
+    words: str, other_server: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert run_failing(words.replace("AT", stranger).split()) == (3, "no-node")
-    said = capsys.readouterr()
-    assert said.out == ""
-    assert stranger in said.err
+    assert run_failing(words.replace("AT", other_server).split()) == (3, "no-node")
+    result = capsys.readouterr()
+    assert result.out == ""
+    assert other_server in result.err
 
 
 def test_status_json_reports_why_a_node_is_unreachable(
-    stranger: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    other_server: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(http_requests, "REQUEST_TIMEOUT_S", 0.5)
     with socket.socket() as closed, socket.create_server(("127.0.0.1", 0)) as mute:
         closed.bind(("127.0.0.1", 0))
         addresses = [f"127.0.0.1:{each.getsockname()[1]}" for each in (closed, mute)]
         for at, word in zip(
-            [*addresses, stranger], ["connection-refused", "hangs", "no-node"], strict=True
+            [*addresses, other_server], ["connection-refused", "hangs", "no-node"], strict=True
         ):
             assert masterless.main(["status", at, "--json"]) == 3
-            said = capsys.readouterr()
-            found = json.loads(said.out)
+            result = capsys.readouterr()
+            found = json.loads(result.out)
             assert (found["fine"], found["nodes"]) == (False, [])
             assert [reason["word"] for reason in found["reasons"]] == [word]
-            assert found["reasons"][0]["text"] in said.err
+            assert found["reasons"][0]["text"] in result.err
 
 
 def test_status_is_healthy_only_if_no_node_is_down() -> None:
@@ -272,11 +272,11 @@ def test_status_names_every_node_that_makes_it_unhealthy() -> None:
     """`status` must name an unreachable node even if no peer has a membership record of it."""
     view = view_at(QUIET)
     n9 = NodeId("n9")
-    told = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
-    assert told.agree
-    assert not told.fine
-    assert [reason.nodes for reason in told.reasons] == [[n9]]
-    assert "n9" in told.verdict
+    report = status(replace(view, nodes={**view.nodes, n9: NodeView(n9)}), QUIET)
+    assert report.agree
+    assert not report.fine
+    assert [reason.nodes for reason in report.reasons] == [[n9]]
+    assert "n9" in report.verdict
     assert status(view, QUIET).reasons == []
 
 
@@ -286,9 +286,9 @@ def test_missing_quorum_is_unhealthy_even_if_nodes_agree() -> None:
         name: replace(node, filling_partitions=tuple(range(64)) if name != "n1" else ())
         for name, node in view.nodes.items()
     }
-    said = status(replace(view, nodes=nodes), QUIET)
-    assert said.agree
-    assert not said.fine
+    result = status(replace(view, nodes=nodes), QUIET)
+    assert result.agree
+    assert not result.fine
 
 
 def test_unreachable_node_has_null_statistics() -> None:
@@ -300,17 +300,17 @@ def test_unreachable_node_has_null_statistics() -> None:
 def test_active_faults_are_shown_and_are_informational() -> None:
     view = view_at(QUIET)
     n2 = NodeId("n2")
-    hurt = replace(view.nodes[n2], faults=("cut from n1",))
-    said = status(replace(view, nodes={**view.nodes, n2: hurt}), QUIET)
-    assert said.fine
-    assert said.nodes[1].faults == ["cut from n1"]
-    assert any(line.endswith(" n2: cut from n1") for line in status_text(said))
+    faulty = replace(view.nodes[n2], faults=("cut from n1",))
+    result = status(replace(view, nodes={**view.nodes, n2: faulty}), QUIET)
+    assert result.fine
+    assert result.nodes[1].faults == ["cut from n1"]
+    assert any(line.endswith(" n2: cut from n1") for line in status_text(result))
 
 
 def test_share_is_rounded_as_on_the_dashboard() -> None:
-    said = status(view_at(QUIET), QUIET)
-    node = replace(said.nodes[0], share=41 / 192)
-    row = status_text(replace(said, nodes=[node]))[2]
+    result = status(view_at(QUIET), QUIET)
+    node = replace(result.nodes[0], share=41 / 192)
+    row = status_text(replace(result, nodes=[node]))[2]
     assert "21.4%" in row
 
 
@@ -318,12 +318,12 @@ def test_share_is_rounded_as_on_the_dashboard() -> None:
 def test_clock_skew_is_attributed_to_the_node_or_the_local_machine() -> None:
     view, day = view_at(QUIET), 86_400 * SECOND
 
-    def said(**ahead: int) -> str:
+    def result(**ahead: int) -> str:
         nodes = {n: replace(row, clock_ahead_us=ahead.get(n, 0)) for n, row in view.nodes.items()}
-        told = status(replace(view, nodes=nodes), QUIET)
-        assert told.fine
-        return told.verdict
+        report = status(replace(view, nodes=nodes), QUIET)
+        assert report.fine
+        return report.verdict
 
-    assert said(n3=30 * day).endswith(" n3's clock is 30 days ahead.")
-    ours = said(**dict.fromkeys(("n1", "n2", "n3", "n4"), 5 * SECOND))
+    assert result(n3=30 * day).endswith(" n3's clock is 30 days ahead.")
+    ours = result(**dict.fromkeys(("n1", "n2", "n3", "n4"), 5 * SECOND))
     assert "This computer's clock is 5.0 s behind. n5's clock is 5.0 s behind." in ours

@@ -1,5 +1,5 @@
-"""Tests of crashes, reopening and remote event feeds of rooms (stateful actors) on three real
-nodes.
+"""Tests of rooms (stateful actors) on three real nodes: crashing, reopening, and subscribing to a
+room's events through another node.
 """
 
 from __future__ import annotations
@@ -34,10 +34,10 @@ async def test_crashing_room_is_marked_failed_and_can_be_reopened(
         await client.send("POST", "/rooms/poisoned?act=open&keep=memory")
         # Send concurrently, so that the messages queue and the room crashes after each restart.
         crashes = [client.send("POST", "/rooms/poisoned", body=body(crash={})) for _ in range(40)]
-        said = [reply.status for reply in await asyncio.gather(*crashes)]
+        statuses = [reply.status for reply in await asyncio.gather(*crashes)]
         # The room may exceed its restart limit three times. The fourth time, it is marked as
         # failed.
-        assert sorted(said) == [409] * 24 + [500] * 16
+        assert sorted(statuses) == [409] * 24 + [500] * 16
         scores = await client.send("POST", "/rooms/poisoned", body=body(scores={}))
         assert (scores.status, scores.json()["error"]) == (409, "given up")
     found = run_json("rooms", at)
@@ -58,41 +58,41 @@ async def test_crashing_room_is_marked_failed_and_can_be_reopened(
 async def test_room_feed_works_from_a_node_that_does_not_run_the_room(
     nodes: list[dict[str, Any]],
 ) -> None:
-    windows = {node["name"]: node["window"] for node in nodes}
+    http_addresses = {node["name"]: node["window"] for node in nodes}
     async with (
         HttpApiClient(Address(nodes[0]["window"])) as client,
         aiohttp.ClientSession() as session,
     ):
         opened = await client.send("POST", "/rooms/watched?act=open")
         assert opened.status == 201
-        elsewhere = next(name for name in windows if name != opened.json()["node"])
-        feed = f"http://{windows[elsewhere]}/rooms/watched/feed"
+        elsewhere = next(name for name in http_addresses if name != opened.json()["node"])
+        feed = f"http://{http_addresses[elsewhere]}/rooms/watched/feed"
         async with session.ws_connect(feed) as socket:
-            number, first = await heard_to_ask(client, socket)
+            number, first = await ask_until_received(client, socket)
             answer = {"player": "ada", "question": number, "choice": 1}
             await client.send("POST", "/rooms/watched", body=body(answer=answer))
-            told = [first, await heard(socket), await heard(socket)]
+            received = [first, await receive_event(socket), await receive_event(socket)]
             # After a live migration, the same subscriber receives events from the new node.
-            async with HttpApiClient(Address(windows[opened.json()["node"]])) as runner:
+            async with HttpApiClient(Address(http_addresses[opened.json()["node"]])) as runner:
                 await runner.drain()
             async with asyncio.timeout(20):
                 while (moved := await scores(client)) == opened.json()["node"]:
                     pass
-            # The new node broadcasts until it learns which nodes have subscribers.
+            # The room's new host sends events to all nodes until it knows the subscribers.
             after = {**QUESTION, "number": number + 1}
             await client.send("POST", "/rooms/watched", body=body(ask=after))
-            told.append(await heard(socket))
-            async with HttpApiClient(Address(windows[opened.json()["node"]])) as runner:
+            received.append(await receive_event(socket))
+            async with HttpApiClient(Address(http_addresses[opened.json()["node"]])) as runner:
                 await runner.drain(on=False)
     home = opened.json()["node"]
-    assert [event["node"] for event in told] == [home, home, home, moved]
-    events = [event["event"] for event in told]
+    assert [event["node"] for event in received] == [home, home, home, moved]
+    events = [event["event"] for event in received]
     assert [list(event) for event in events] == [["asked"], ["answered"], ["closed"], ["asked"]]
     assert events[2]["closed"] == {"number": number, "right": 1, "scores": {"ada": 10}}
     assert events[3]["asked"]["number"] == number + 1
 
 
-async def heard_to_ask(
+async def ask_until_received(
     client: HttpApiClient, socket: aiohttp.ClientWebSocketResponse
 ) -> tuple[int, Any]:
     """Post quiz questions until the subscriber receives one. Retries are needed because events are
@@ -106,19 +106,19 @@ async def heard_to_ask(
             await client.send("POST", "/rooms/watched", body=body(ask=asking))
             try:
                 async with asyncio.timeout(5):  # The question closes after two seconds.
-                    while "asked" not in (event := await heard(socket))["event"]:
+                    while "asked" not in (event := await receive_event(socket))["event"]:
                         pass
             except TimeoutError:
                 continue
             return number, event
 
 
-async def heard(socket: aiohttp.ClientWebSocketResponse) -> Any:
+async def receive_event(socket: aiohttp.ClientWebSocketResponse) -> Any:
     return json.loads(await asyncio.wait_for(socket.receive_str(), 20))
 
 
 async def scores(client: HttpApiClient) -> str:
-    """Request the scores, and return the node that responded."""
+    """Request the quiz scores, and return the name of the node that responded."""
     reply = await client.send("POST", "/rooms/watched", body=body(scores={}))
     assert reply.json()["scores"] == {"ada": 10}
     return reply.headers["X-Masterless-Room-Node"]

@@ -1,4 +1,4 @@
-"""Tests of the reports and errors of the `rooms` and `room` commands."""
+"""Tests of the output of the `rooms` and `room` commands, which manage stateful actors."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from cluster.effects import ClusterRooms
 from cluster.values.members import NodeId
 from cluster.values.rooms import ROOM_NAME_PATTERN, Token
 from cluster.values.snapshot import RoomRow, RoomState
-from tests.cli.scenarios import N1, N2, N10, judged, missing, place
+from tests.cli.scenarios import N1, N2, N10, missing, place, rooms_report
 from tests.cli.test_invocation import run
 from tui.cli.argument_types import ROOM_NAME
 from tui.cli.commands.rooms import ROOM_ENDS
@@ -31,39 +31,39 @@ from tui.cli.text.rooms import (
 
 
 def test_cluster_without_rooms_is_healthy() -> None:
-    said = judged()
-    assert (said.names, said.fine) == (0, True)
-    assert rooms_text(said) == [said.sentence]
+    report = rooms_report()
+    assert (report.names, report.fine) == (0, True)
+    assert rooms_text(report) == [report.sentence]
 
 
 def test_many_healthy_rooms_are_summarized_per_node() -> None:
     places = [place(f"room-{i:04}", (N1, N2)[i % 2]) for i in range(1_000)]
-    said = judged(*places)
-    assert said.names == 1_000
-    assert said.fine
-    assert [(node.node, node.rooms, node.serving) for node in said.nodes] == [
+    report = rooms_report(*places)
+    assert report.names == 1_000
+    assert report.fine
+    assert [(node.node, node.rooms, node.serving) for node in report.nodes] == [
         ("n1", 500, 500),
         ("n2", 500, 500),
     ]
 
 
 def test_duplicate_room_is_unhealthy() -> None:
-    said = judged(place("a"), place("b", N1), place("b", N2))
-    assert (said.fine, said.twice, said.names) == (False, ["b"], 2)
+    report = rooms_report(place("a"), place("b", N1), place("b", N2))
+    assert (report.fine, report.twice, report.names) == (False, ["b"], 2)
 
 
 def test_migrating_room_is_not_a_duplicate() -> None:
-    said = judged(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
-    assert (said.names, said.twice) == (1, [])
-    assert said.fine
-    assert [(node.moving, node.starting) for node in said.nodes] == [(1, 0), (0, 1)]
+    report = rooms_report(place("b", N1, "moving", to="n2"), place("b", N2, "starting"))
+    assert (report.names, report.twice) == (1, [])
+    assert report.fine
+    assert [(node.moving, node.starting) for node in report.nodes] == [(1, 0), (0, 1)]
 
 
 def test_room_that_is_being_looked_up_is_not_counted() -> None:
     asked = (N2, RoomRow("typo", "", Token(), "starting", 0, 1, 7))
-    said = judged(place("a"), asked)
-    assert said.names == 1
-    assert [row.room for row in said.rooms] == ["a", "typo"]
+    report = rooms_report(place("a"), asked)
+    assert report.names == 1
+    assert [row.room for row in report.rooms] == ["a", "typo"]
 
 
 def test_transient_duplicate_is_not_reported() -> None:
@@ -73,9 +73,9 @@ def test_transient_duplicate_is_not_reported() -> None:
 
 
 def test_failed_rooms_are_listed() -> None:
-    one = judged(place("a"), place("b", N2, "failed"))
+    one = rooms_report(place("a"), place("b", N2, "failed"))
     assert (one.fine, one.failed) == (False, ["b"])
-    many = judged(*(place(name, N1, "failed") for name in "abcd"))
+    many = rooms_report(*(place(name, N1, "failed") for name in "abcd"))
     assert many.failed == list("abcd")
 
 
@@ -87,33 +87,35 @@ def test_room_with_an_error_is_unhealthy_and_its_cause_is_printed(
     state: RoomState, error: str
 ) -> None:
     row = RoomRow("b", "shopping", Token(), state, 0, 0, 0, error=error, detail="CAUSE\x1b")
-    report = judged(place("a"), (N2, row))
+    report = rooms_report(place("a"), (N2, row))
     assert not report.fine
     assert "b: CAUSE\\x1b" in rooms_text(report)
 
 
 def test_unresponsive_node_makes_the_report_unhealthy() -> None:
-    said = judged(place("a"), silent=(N2, N10))
-    assert said.silent == ["n2", "n10"]
-    assert not said.fine
+    report = rooms_report(place("a"), silent=(N2, N10))
+    assert report.silent == ["n2", "n10"]
+    assert not report.fine
 
 
 def test_dead_node_that_might_still_run_rooms_makes_the_report_unhealthy() -> None:
-    said = missing(place("a"), place("b", N2), dead=(NodeId("n3"), NodeId("n4")))
-    assert (said.fine, said.unasked) == (False, ["n3", "n4"])
+    report = missing(place("a"), place("b", N2), dead=(NodeId("n3"), NodeId("n4")))
+    assert (report.fine, report.unasked) == (False, ["n3", "n4"])
     alone = missing(dead=(N2,))
     assert (alone.fine, alone.unasked, alone.names) == (False, ["n2"], 0)
 
 
 def test_removed_node_is_informational() -> None:
-    said = missing(place("a"), dead=(), removed=(N2,))
-    assert (said.fine, said.removed) == (True, ["n2"])
+    report = missing(place("a"), dead=(), removed=(N2,))
+    assert (report.fine, report.removed) == (True, ["n2"])
 
 
 @pytest.mark.wording
 def test_table_has_a_row_per_node_and_per_room() -> None:
-    said = judged(place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1))
-    assert rooms_text(said) == [
+    report = rooms_report(
+        place("a", N10, queue=2), place("b", N2, queue=5), place("c", N2, queue=1)
+    )
+    assert rooms_text(report) == [
         "3 rooms on 2 nodes, each with exactly one instance.",
         "node  rooms  serving  starting  moving  failed  queued  longest  bytes",
         "n2    2      2        0         0       0       6       5        200",
@@ -123,15 +125,15 @@ def test_table_has_a_row_per_node_and_per_room() -> None:
         "a     n10   3 of n10  -     serving  2      100",
         "b     n2    3 of n2   -     serving  5      100",
         "c     n2    3 of n2   -     serving  1      100",
-        f"registry digest {said.digest} (identical on all nodes that have the same room list)",
+        f"registry digest {report.digest} (identical on all nodes that have the same room list)",
     ]
 
 
 def test_node_filter_limits_the_list_but_not_the_health_check() -> None:
     roll = describe_rooms(ClusterRooms((place("a", N1), place("b", N1), place("b", N2)), ()))
-    said = rooms(roll, node="n1")
-    assert [row.room for row in said.rooms] == ["a", "b"]
-    assert (said.twice, said.names, len(said.nodes)) == (["b"], 2, 1)
+    report = rooms(roll, node="n1")
+    assert [row.room for row in report.rooms] == ["a", "b"]
+    assert (report.twice, report.names, len(report.nodes)) == (["b"], 2, 1)
 
 
 def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
@@ -144,13 +146,13 @@ def test_node_without_rooms_has_a_row_and_an_unknown_node_is_rejected() -> None:
 
 def test_room_that_cannot_checkpoint_is_reported_as_blocked() -> None:
     node, row = place("a")
-    said = judged((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
-    assert (said.fine, said.blocked) == (False, ["a"])
+    report = rooms_report((node, replace(row, keep="checkpoint", blocked=True)), place("b"))
+    assert (report.fine, report.blocked) == (False, ["a"])
 
 
 def test_json_has_the_documented_keys() -> None:
-    said = json.loads(to_json(judged(place("a"))))
-    assert set(said) == {
+    report = json.loads(to_json(rooms_report(place("a"))))
+    assert set(report) == {
         "sentence",
         "fine",
         "names",
@@ -164,8 +166,8 @@ def test_json_has_the_documented_keys() -> None:
         "rooms",
         "digest",
     }
-    assert set(said["nodes"][0]) >= {"node", "rooms", "serving", "queued", "longest", "bytes"}
-    assert set(said["rooms"][0]) >= {"room", "node", "token", "state", "queue", "bytes"}
+    assert set(report["nodes"][0]) >= {"node", "rooms", "serving", "queued", "longest", "bytes"}
+    assert set(report["rooms"][0]) >= {"room", "node", "token", "state", "queue", "bytes"}
 
 
 @pytest.mark.parametrize("body", [b"", b"{}", b"[]", b'{"rooms": [1]}', b"\xff"])
@@ -196,9 +198,9 @@ def test_note_names_the_responding_node_and_its_token() -> None:
     ("body", "reply"), [(b'{"players":3}', {"players": 3}), (b"\xff", "\\xff")]
 )
 def test_reply_is_formatted_as_json(body: bytes, reply: object) -> None:
-    said = json.loads(reply_json(RoomReply("r", "call", 200, "n2", TOKEN, body)))
+    report = json.loads(reply_json(RoomReply("r", "call", 200, "n2", TOKEN, body)))
     token = {"number": 3, "node": "n2", "epoch": 1}
-    assert said == {
+    assert report == {
         "room": "r",
         "act": "call",
         "status": 200,

@@ -13,16 +13,14 @@ from talk.deck.vocabulary import VERBS
 from tui.recording.writer import Recorder
 
 ALL_HELD = r"(?m)^1 \w+ 1 "
-"""Matches the summary that `talk --check` prints if a slide deck has one assertion (claim) and it
-passed.
-"""
+"""Pattern of the summary line of `talk --check` when the slide deck's only assertion passes."""
 POOR = "One\n===\n\nsome words\n"
 
 
 def test_words_option_lists_the_deck_commands(capsys: pytest.CaptureFixture[str]) -> None:
     assert masterless.main(["talk", "--words"]) == 0
-    said = capsys.readouterr().out
-    assert all(name in said for name in VERBS)
+    output = capsys.readouterr().out
+    assert all(name in output for name in VERBS)
 
 
 def test_lint_distinguishes_clean_flawed_and_invalid_decks(
@@ -71,8 +69,8 @@ def test_deck_is_checked_recorded_exported_and_replayed(
     asked = ["--rehearse", str(rec), "--export", str(files["html"])]
     asked += ["--junit", str(files["xml"]), "--json", str(files["json"])]
     assert masterless.main(["talk", str(deck), "--check", *asked]) == 0
-    said = capsys.readouterr().out
-    assert f"{rec}: " in said
+    output = capsys.readouterr().out
+    assert f"{rec}: " in output
     assert all(path.stat().st_size > 200 for path in files.values())
     assert masterless.main(["talk", str(deck), "--check", "--from", str(rec)]) == 0
     assert re.search(ALL_HELD, capsys.readouterr().out)
@@ -83,9 +81,9 @@ def test_deck_is_checked_recorded_exported_and_replayed(
     whole = rec.read_bytes()
     rec.write_bytes(whole[:-100])
     masterless.main(["talk", str(deck), "--check", "--from", str(rec)])
-    said = capsys.readouterr().err
-    assert f"{rec}: " in said
-    assert "--rehearse FILE.rec" in said
+    output = capsys.readouterr().err
+    assert f"{rec}: " in output
+    assert "--rehearse FILE.rec" in output
     rec.write_bytes(whole)
     deck.write_text(f"<!--\ntalk:\n  fallback: {rec.name}\n-->\n{TALK}")
     assert masterless.main(["talk", str(deck), "--check", "--recorded"]) == 0
@@ -103,14 +101,14 @@ def test_slides_are_printed_as_text_without_a_terminal(
     deck = tmp_path / "deck.md"
     deck.write_text(f"Before\n===\n\n```elixir\n:ok\n```\n<!-- end_slide -->\n{TALK}")
     assert masterless.main(["talk", str(deck)]) == 0
-    said = capsys.readouterr().out
-    assert [line.strip() for line in said.splitlines() if line][:5:2] == [
+    output = capsys.readouterr().out
+    assert [line.strip() for line in output.splitlines() if line][:5:2] == [
         "Before",
         ":ok",
         "━━━━━━━",
     ]
-    assert "· it is seen" in said
-    assert "--export FILE.html" in said
+    assert "· it is seen" in output
+    assert "--export FILE.html" in output
     assert masterless.main(["talk", str(deck), "--slide", "2"]) == 0
     assert "Before" not in capsys.readouterr().out
 
@@ -125,21 +123,23 @@ def test_incomplete_recording_fails_the_check(
     deck, rec = tmp_path / "deck.md", tmp_path / "x.rec"
     deck.write_text(TALK)
     assert masterless.main(["talk", str(deck), "--check", "--rehearse", str(rec)]) == 1
-    said = capsys.readouterr()
-    assert re.search(ALL_HELD, said.out)
-    assert "No space left on device" in said.err
+    output = capsys.readouterr()
+    assert re.search(ALL_HELD, output.out)
+    assert "No space left on device" in output.err
 
 
 def refused(capsys: pytest.CaptureFixture[str], *words: str) -> tuple[int, str]:
     """Return the exit status and the message of a command that is rejected before it runs."""
     code = masterless.main(["talk", *words])
-    said = capsys.readouterr()
-    assert said.out == "", "the talk must not start"
-    return code, said.err.strip()
+    output = capsys.readouterr()
+    assert output.out == "", "the talk must not start"
+    return code, output.err.strip()
 
 
 def unwritable_outputs(tmp_path: Path) -> tuple[tuple[tuple[str, ...], str], ...]:
-    """Create a deck, and return options with unusable files, each with a part of its message."""
+    """Create a slide deck, and return pairs of options with an unwritable output file and a
+    substring of the expected error message.
+    """
     deck, there = tmp_path / "deck.md", tmp_path / "there.rec"
     deck.write_text(TALK)
     there.write_bytes(b"kept")
@@ -166,9 +166,9 @@ def test_unwritable_output_files_are_rejected_at_startup(
 ) -> None:
     deck = tmp_path / "deck.md"
     for words, _ in unwritable_outputs(tmp_path):
-        code, said = refused(capsys, str(deck), "--check", *words)
+        code, output = refused(capsys, str(deck), "--check", *words)
         assert code in (1, 2)
-        assert "\n" not in said
+        assert "\n" not in output
     assert (tmp_path / "there.rec").read_bytes() == b"kept"
     assert deck.read_text() == TALK
     assert not (tmp_path / "fine").exists(), "the write check leaves no file"
@@ -199,6 +199,6 @@ def test_option_without_effect_names_the_option_that_it_requires(
         (("--serve", "0", "--check"), "--serve cannot be used with --check"),
         (("--serve", "0"), "presenting requires a terminal"),
     ):
-        code, said = refused(capsys, *words)
+        code, output = refused(capsys, *words)
         assert code == 2
-        assert sentence in said
+        assert sentence in output

@@ -50,16 +50,18 @@ def test_transfers_report_source_bytes_rate_and_state() -> None:
 
 @pytest.mark.wording
 def test_cancelled_transfer_is_not_reported_as_running() -> None:
-    """A cancelled transfer doesn't resume automatically, so the message names the next step."""
+    """A cancelled partition transfer doesn't resume automatically, so the message must tell the
+    operator what to do.
+    """
     world = loaded(slow())
     world.start("n4", ("n1",))
     world.until(lambda: any(r.keys > 20 for r in running(world, "n4")), 10)
     cancelled = running(world, "n4")[-1].partition
     world.call("n4", TransferCommand(cancelled, "cancel"))
     world.run(0.3)
-    said = "1 transfer to n4 was cancelled"
+    result = "1 transfer to n4 was cancelled"
     both = status(view_of(world), world.now).verdict
-    assert "n4 is still receiving 3 partitions; " + said in both
+    assert "n4 is still receiving 3 partitions; " + result in both
     world.until(
         lambda: world.node("n4").transfers.incomplete_partitions() == (cancelled,),
         120,
@@ -67,7 +69,7 @@ def test_cancelled_transfer_is_not_reported_as_running() -> None:
     )
     view = view_of(world)
     alone = status(view, world.now).verdict
-    assert said in alone
+    assert result in alone
     assert "receiving" not in alone
     world.call("n4", TransferCommand(cancelled, "resume"))
     assert "n4 is still receiving 1 partition" in status(view_of(world), world.now).verdict
@@ -130,12 +132,12 @@ def test_forget_reports_lost_partitions_and_removes_the_nodes() -> None:
     world.until(lambda: all(world.all_see(name, MemberState.DEAD) for name in gone), 10)
     before = view_of(world)
     assert not status(before, world.now).fine
-    said = node_removal_preview(before, world.now, gone)
+    result = node_removal_preview(before, world.now, gone)
     ring = world.node("n1").placement.ring
-    assert said["without_owner"] == [p for p, o in enumerate(ring.owners) if set(o) <= set(gone)]
-    assert said["places"] == sum(len(set(owners) & set(gone)) for owners in ring.owners)
-    text = "\n".join(format_removal_preview(said))
-    assert f" {len(said['without_owner'])} " in text
+    assert result["without_owner"] == [p for p, o in enumerate(ring.owners) if set(o) <= set(gone)]
+    assert result["places"] == sum(len(set(owners) & set(gone)) for owners in ring.owners)
+    text = "\n".join(format_removal_preview(result))
+    assert f" {len(result['without_owner'])} " in text
     with pytest.raises(PlanError, match="n9"):
         node_removal_preview(before, world.now, (NodeId("n9"),))
     world.call("n1", ForgetCommand(gone))

@@ -29,11 +29,11 @@ def test_verdict_names_a_live_node_whose_http_api_fails(
     n2 = NodeId("n2")
     nodes = {**view.nodes, n2: replace(view.nodes[n2], window_fails=why)}
     failing = replace(view, nodes=nodes)
-    told = status(failing, QUIET)
-    assert not told.fine
-    assert told.verdict.startswith("n2 ")
-    assert api_failure_text(why) in told.verdict
-    assert [(reason.word, reason.nodes) for reason in told.reasons] == [("member-away", [n2])]
+    result = status(failing, QUIET)
+    assert not result.fine
+    assert result.verdict.startswith("n2 ")
+    assert api_failure_text(why) in result.verdict
+    assert [(reason.word, reason.nodes) for reason in result.reasons] == [("member-away", [n2])]
     assert len(verdict(failing, QUIET).short) <= 78
     gone = replace(nodes[n2], process="gone")
     assert (
@@ -47,10 +47,10 @@ def test_dead_node_that_accepts_connections_is_reported_as_paused(
 ) -> None:
     view, n4 = view_at(DEAD), NodeId("n4")
     tried = replace(view.nodes[n4], window_fails=why)
-    said = status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
-    text = "\n".join(status_text(said))
+    report = status(replace(view, nodes={**view.nodes, n4: tried}), DEAD)
+    text = "\n".join(status_text(report))
     stuck = why == HANGS
-    assert [node.name for node in said.nodes if node.stuck] == ([n4] if stuck else [])
+    assert [node.name for node in report.nodes if node.stuck] == ([n4] if stuck else [])
     assert ("-CONT" in text) == stuck
 
 
@@ -69,14 +69,14 @@ def test_failing_http_api_is_retried_before_it_is_reported(
             KnownMember(Claim(NodeId(f"n{n}"), 1, 0, MemberState.ALIVE, *places(n)), now(), now())
             for n in (1, 2, 3)
         )
-        name, (gossip, window) = NodeId(f"n{at[-1]}"), places(int(at[-1]))
+        name, (gossip, http_address) = NodeId(f"n{at[-1]}"), places(int(at[-1]))
         taken = SnapshotTaken(
             name,
             0,
             "demo",
             1,
             gossip,
-            window,
+            http_address,
             1,
             2,
             2,

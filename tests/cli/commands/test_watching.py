@@ -25,11 +25,11 @@ def test_watch_fails_over_when_the_specified_node_is_unreachable() -> None:
     watched, up = FailoverAddresses("n1"), {"n1", "n2"}
     asked: list[str] = []
 
-    def one(window: str) -> str:
-        asked.append(window)
-        if window not in up:
-            raise NoAnswerError(f"nobody at {window}")
-        return window
+    def one(http_address: str) -> str:
+        asked.append(http_address)
+        if http_address not in up:
+            raise NoAnswerError(f"nobody at {http_address}")
+        return http_address
 
     watched.add(["n1", "n2", "", "n3"])
     assert watched.poll(one) == "n1"
@@ -68,17 +68,17 @@ def test_watch_continues_through_an_outage_until_ctrl_c(
     monkeypatch.setattr(FailoverAddresses, "add", lambda *_: None)
     with pytest.raises(KeyboardInterrupt):
         inspection.status(argparse.Namespace(address="n1", json=False, watch=True, wait=None))
-    said = capsys.readouterr().out
-    assert status(view_at(QUIET), QUIET).verdict in said
-    assert said.count("no node answers at n1") == 1
+    output = capsys.readouterr().out
+    assert status(view_at(QUIET), QUIET).verdict in output
+    assert output.count("no node answers at n1") == 1
 
 
 def waited(capsys: pytest.CaptureFixture[str], within_s: float = 60.0) -> tuple[int, str, str]:
     """Run `status --wait`, and return its exit status, standard output and standard error."""
     args = argparse.Namespace(address="n1", json=False, watch=False, wait=within_s)
     code = inspection.status(args)
-    said = capsys.readouterr()
-    return code, said.out, said.err
+    output = capsys.readouterr()
+    return code, output.out, output.err
 
 
 def test_wait_continues_while_the_ring_changes_between_healthy_polls(monkeypatch, capsys) -> None:
@@ -125,9 +125,9 @@ def test_wait_returns_once_the_restarted_node_has_its_partitions_and_data(
 
     monkeypatch.setattr(inspection, "cluster_view", cluster_view)
     monkeypatch.setattr(inspection, "wait_a_second", lambda: None)
-    code, said, meanwhile = waited(capsys)
+    code, output, meanwhile = waited(capsys)
     assert (code, next(views, None)) == (0, None)
-    assert said.startswith(status(quiet, quiet.at).verdict)
+    assert output.startswith(status(quiet, quiet.at).verdict)
     reasons = [line.partition(": ")[2] for line in meanwhile.splitlines()]
     assert reasons[0] == "no node answers at n1"
     assert "n4" in reasons[1]

@@ -1,4 +1,4 @@
-"""Tests of what `mix` reports and advises during injected faults, on scripted polls."""
+"""Tests of the alarms and advice that `mix` prints during injected faults, with fake poll results."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Run:
             self.timeline.observe(self._differ.diff(poll), poll, self.now)
 
     def lab(self, payload: Payload) -> None:
-        # Use a new sequence number, because `fold` ignores an event that repeats one.
+        # Use a new sequence number, because an event with a repeated number is ignored.
         self.now += 1
         fact = Fact(LAB, 1, self.now - START, self.now, self.now, payload)
         self.timeline.observe([fact], Poll(0, 0, {}), self.now)

@@ -35,7 +35,7 @@ pytestmark = [
 
 @pytest.fixture(autouse=True)
 def _no_busy_waiting(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Spinning schedulers make a node start very slowly on a loaded machine."""
+    """Disable the busy waiting of Erlang's schedulers, which slows startup on a loaded machine."""
     monkeypatch.setenv("ERL_FLAGS", "+S 1:1 +sbwt none +sbwtdcpu none +sbwtdio none")
 
 
@@ -134,8 +134,8 @@ def test_compile_that_runs_a_program_can_be_stopped(stop: int, tmp_path: Path) -
 
 @pytest.mark.skipif(not Path("/proc/self/environ").exists(), reason="looks into /proc")
 def test_nothing_survives_kill_9(tmp_path: Path) -> None:
-    """Even a child process that ignores end-of-file on its input, has its own session and has
-    cleared its environment must be stopped.
+    """Killing the command must also stop all its descendants, even a process that ignores EOF on
+    stdin, runs in its own session and has cleared its environment.
     """
     script = f"touch {tmp_path}/started; exec sleep 600"
     arguments = f'["-i", "TMPDIR={tmp_path}/temporary", "/bin/sh", "-c", "{script}"]'

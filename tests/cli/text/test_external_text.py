@@ -1,4 +1,4 @@
-"""The text of `status` and `ring` for an external system with named rings."""
+"""Tests of the output of `status` and `ring` for a third-party system with several hash rings."""
 
 from __future__ import annotations
 

@@ -34,7 +34,9 @@ Serve(Serve).
 
 
 GUARD: Final = 'read _; kill -9 "$@" 2>/dev/null'
-"""Kills the given processes when its input closes. Unlike nodes, port mappers don't exit then."""
+"""A shell script that kills the given processes when its stdin closes. It cleans up the port
+mappers (epmd), which would otherwise outlive the tests.
+"""
 
 
 class Beam:
@@ -64,8 +66,8 @@ class Beam:
     async def until(self, expression: str, wanted: str, within_s: float = WITHIN_S) -> None:
         """Wait until an expression has the expected value."""
         deadline = monotonic() + within_s
-        while (said := await self.evaluate(expression)) != wanted:
-            assert monotonic() < deadline, f"{self.name}: {expression} is {said}, not {wanted}"
+        while (output := await self.evaluate(expression)) != wanted:
+            assert monotonic() < deadline, f"{self.name}: {expression} is {output}, not {wanted}"
             await asyncio.sleep(0.05)
 
 
@@ -111,8 +113,8 @@ class Beams:
         interface: str = "{127,0,0,1}",
         script_returns: bool = False,
     ) -> Beam:
-        """Start a node, and wait until it is running. With `script_returns`, `init` reports the
-        node as started, as it does in a release.
+        """Start an Erlang node, and wait until it is running. If `script_returns` is true, the
+        node's startup script returns, so `init:get_status()` reports a finished boot.
         """
         script = " ".join(SERVES.split())
         script = f"spawn(fun() -> {script.removesuffix('.')} end)." if script_returns else script

@@ -1,4 +1,4 @@
-"""Fake nodes that can't be read, and the result of polling each of them."""
+"""Fake Erlang nodes with connection faults, and a helper that polls each of them."""
 
 import asyncio
 import socket

@@ -20,14 +20,14 @@ Answers = Callable[[Call], Term]
 
 
 def chars(text: str) -> list[Term]:
-    """Return an Erlang string."""
+    """Convert text to an Erlang string, which is a list of code points."""
     return [*map(ord, text)]
 
 
 def plain(name: str, *others: str) -> Answers:
-    """Return the responses of a small node that is connected to `others`."""
+    """Return the RPC responses of a minimal fake node that is connected to the nodes `others`."""
     process = Pid(Atom(name), 50, 0, 7)
-    said: dict[tuple[str, str], Term] = {
+    responses: dict[tuple[str, str], Term] = {
         ("erlang", "nodes"): [Atom(other) for other in others],
         ("erlang", "otp_release"): chars("27"),
         ("erlang", "version"): chars("15.0"),
@@ -58,13 +58,13 @@ def plain(name: str, *others: str) -> Answers:
         first = str(arguments[0]) if arguments else ""
         if first == "global_locks":
             return [] if len(arguments) == 2 else Atom("$end_of_table")
-        return said.get((module, first), said.get((module, function), REFUSED))
+        return responses.get((module, first), responses.get((module, function), REFUSED))
 
     return answers
 
 
 class Fake:
-    """One node and its port mapper."""
+    """A fake Erlang node with its own fake port mapper (epmd)."""
 
     def __init__(self, name: str, answers: Answers) -> None:
         self.name = name
@@ -73,7 +73,7 @@ class Fake:
         self.epmd = 0
         self.calls: list[Call] = []
         self.others: list[bytes] = []
-        """The received frames that are neither a call to `rex` nor a tick."""
+        """The received frames other than RPC calls and keepalive ticks."""
         self.ticks = 0
         self.cookie_attempts = 0
         self.name_collisions = 0

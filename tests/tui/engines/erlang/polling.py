@@ -35,10 +35,10 @@ async def until(adapter: ErlangAdapter, condition: Callable[[Poll], bool]) -> Po
     """Poll until the condition holds."""
     deadline = monotonic() + 45
     while True:
-        look = await adapter.look(250_000)
-        if condition(look):
-            return look
-        assert monotonic() < deadline, (look.findings, look.skipped_checks, look.unsettled)
+        poll = await adapter.look(250_000)
+        if condition(poll):
+            return poll
+        assert monotonic() < deadline, (poll.findings, poll.skipped_checks, poll.unsettled)
         await asyncio.sleep(0.01)
 
 

@@ -57,7 +57,9 @@ def one_link_missing():
 
 
 def with_processes(**processes):
-    """Return a healthy cluster with the given processes, by the first letter of each node."""
+    """Return a healthy cluster that runs the given processes. Each keyword is the first letter of a
+    node's name.
+    """
     return {name: node(name, processes=processes.get(name[0], ())) for name in sorted(ALL)}
 
 
@@ -222,11 +224,13 @@ SCENARIOS = {
 """The arguments of `diagnose`, by the name of the scenario."""
 
 
-def diagnose(answers, unheard=ALL_RESPOND, registered=frozenset()):
-    """Return the findings of the first poll, and those after the state has lasted long enough."""
+def diagnose(answers, unreachable=ALL_RESPOND, registered=frozenset()):
+    """Return the problems that the health checks report at once, and those that they report after
+    their confirmation delay.
+    """
     judge = ErlangHealthChecker()
-    first, _ = judge.check(answers, unheard, registered, 1)
-    lasting, unsettled = judge.check(answers, unheard, registered, 1 + LASTS_US)
+    first, _ = judge.check(answers, unreachable, registered, 1)
+    lasting, unsettled = judge.check(answers, unreachable, registered, 1 + LASTS_US)
     assert not unsettled
     return first, lasting
 

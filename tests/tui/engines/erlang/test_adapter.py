@@ -50,7 +50,7 @@ CHANGING = {
 
 
 def test_allowlist_contains_no_mutating_call() -> None:
-    # This is the request of `supervisor:which_children/1` with a timeout. All arguments are fixed.
+    # `gen_server:call` is allowed only with the arguments that list one supervisor's children.
     listing = "gen_server", "call", 3
     assert ALLOWED[listing] == (("osiris_server_sup", "which_children", 1_000),)
     assert not {function for _, function, _ in ALLOWED.keys() - {listing}} & CHANGING
@@ -81,13 +81,13 @@ def test_call_outside_the_allowlist_cannot_be_encoded(question: RemoteCall) -> N
 
 async def test_node_receives_only_allowed_calls() -> None:
     async with Fake(NAME, plain(NAME, OTHER)).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
-        assert re.findall(r"[\d.]+", look.rows[NodeId(NAME)].engine) == ["27", "15.0"]
+        poll = await until(adapter, lambda _: ("erl_eval", "expr", 2) in kinds(fake))
+        assert re.findall(r"[\d.]+", poll.rows[NodeId(NAME)].engine) == ["27", "15.0"]
         assert fake.others == []
         assert all(is_call_allowed(RemoteCall(*call)) for call in fake.calls)
         assert kinds(fake) >= {("mnesia", "system_info", 1), ("global", "whereis_name", 1)}
         assert not fake.flags[0] & PUBLISHED, "hidden"
-        assert look.failures == {OTHER: "unreachable"}
+        assert poll.failures == {OTHER: "unreachable"}
     assert COOKIE not in str(fake.calls)
 
 
@@ -108,14 +108,14 @@ async def test_already_stopped_node_is_dead_if_mnesia_or_the_address_lists_it() 
                 return calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake, NAME, OTHER) as adapter:
-        look = await until(adapter, lambda look: len(look.rows[NodeId(NAME)].opinions) > 2)
-        held = {name: held.state for name, held in look.rows[NodeId(NAME)].opinions.items()}
+        poll = await until(adapter, lambda poll: len(poll.rows[NodeId(NAME)].opinions) > 2)
+        held = {name: held.state for name, held in poll.rows[NodeId(NAME)].opinions.items()}
         assert held == {
             NodeId(NAME): MemberState.ALIVE,
             NodeId(OTHER): MemberState.DEAD,
             NodeId(str(stored)): MemberState.DEAD,
         }
-        (notice,) = [each for each in look.findings if not each.alarm]
+        (notice,) = [each for each in poll.findings if not each.alarm]
         assert notice.code == "was-connected"
         assert shell in notice.impact
 
@@ -222,7 +222,7 @@ async def test_adapter_picks_another_name_if_its_name_is_taken() -> None:
         await until(adapter, lambda _: len(set(fake.callers)) >= 2)
         assert fake.others[0] == b"sfalse"
         fake.status = b"ok"
-        await until(adapter, lambda look: NodeId(NAME) in look.rows)
+        await until(adapter, lambda poll: NodeId(NAME) in poll.rows)
 
 
 async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -235,11 +235,11 @@ async def test_unknown_host_is_unreachable(monkeypatch: pytest.MonkeyPatch) -> N
 
     monkeypatch.setattr(socket, "getaddrinfo", resolve_only_loopback)
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake, "n1@host.invalid") as adapter:
-        look = await until(adapter, lambda look: bool(look.silent))
-        said = look.silent[NodeId("n1@host.invalid")]
-        assert look.failures == {"n1@host.invalid": "unreachable"}
-        assert "Name or service not known" in said
-        assert "n1@host.invalid" in said
+        poll = await until(adapter, lambda poll: bool(poll.silent))
+        output = poll.silent[NodeId("n1@host.invalid")]
+        assert poll.failures == {"n1@host.invalid": "unreachable"}
+        assert "Name or service not known" in output
+        assert "n1@host.invalid" in output
 
 
 async def test_malformed_node_names_are_not_contacted() -> None:
@@ -247,8 +247,8 @@ async def test_malformed_node_names_are_not_contacted() -> None:
         Fake(NAME, plain(NAME, "no host", "", "@", "x@")).up() as fake,
         watched(fake) as adapter,
     ):
-        look = await until(adapter, lambda look: bool(look.rows))
-        assert look.silent == {}
+        poll = await until(adapter, lambda poll: bool(poll.rows))
+        assert poll.silent == {}
 
 
 async def test_tls_node_is_reported_and_is_not_retried_at_once() -> None:
@@ -272,7 +272,7 @@ async def test_ticks_are_answered() -> None:
     async with Fake(NAME, plain(NAME)).up() as fake, watched(fake) as adapter:
         fake.says += [erlang_link.TICK, erlang_link.TICK]
         await until(adapter, lambda _: fake.ticks == 2)
-        assert NodeId(NAME) in (await until(adapter, lambda look: bool(look.rows))).rows
+        assert NodeId(NAME) in (await until(adapter, lambda poll: bool(poll.rows))).rows
 
 
 async def test_stray_signals_are_ignored() -> None:
@@ -285,7 +285,7 @@ async def test_stray_signals_are_ignored() -> None:
     fake = Fake(NAME, plain(NAME))
     fake.says += [pack(">I", len(raw)) + raw for raw in (exit_signal, stray)]
     async with fake.up(), watched(fake) as adapter:
-        assert (await until(adapter, lambda look: bool(look.rows))).silent == {}
+        assert (await until(adapter, lambda poll: bool(poll.rows))).silent == {}
 
 
 @pytest.mark.slow
@@ -302,8 +302,8 @@ async def test_arbitrary_responses_do_not_break_the_adapter() -> None:
 
     for _ in range(40):
         async with Fake(NAME, anything).up() as fake, watched(fake) as adapter:
-            look = await until(adapter, lambda look: bool(look.rows))
-            row = look.rows[NodeId(NAME)]
+            poll = await until(adapter, lambda poll: bool(poll.rows))
+            row = poll.rows[NodeId(NAME)]
             assert row.opinions[NodeId(NAME)].state is MemberState.ALIVE
 
 

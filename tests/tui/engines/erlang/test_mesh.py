@@ -17,11 +17,11 @@ def listing(
 
 
 def states(
-    mesh: ErlangMesh, at: float, **said: ConnectedNodes
+    mesh: ErlangMesh, at: float, **output: ConnectedNodes
 ) -> dict[str, dict[str, MemberState]]:
     """Return each node's view of its peers at time `at`. Nodes are keyed by their first letter."""
     rows = mesh.build_membership_views(
-        {NodeId(f"{name}@h"): each for name, each in said.items()}, at
+        {NodeId(f"{name}@h"): each for name, each in output.items()}, at
     )
     for name, row in rows.items():
         assert row[name].state is ALIVE

@@ -1,4 +1,4 @@
-"""Tests of the detail lines of an Erlang node."""
+"""Tests of the labelled metrics that the dashboard shows for an Erlang node."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def test_node_without_responses_has_no_lines() -> None:
 
 @pytest.mark.wording
 def test_each_reported_value_has_a_line() -> None:
-    said = ErlangAnswers(
+    responses = ErlangAnswers(
         run_queue=3,
         processes=1_204,
         processes_max=262_144,
@@ -46,7 +46,7 @@ def test_each_reported_value_has_a_line() -> None:
         mnesia_nodes=("a@h", "b@h"),
         mnesia_tables=4,
     )
-    assert dict(detail_rows(said)) == {
+    assert dict(detail_rows(responses)) == {
         "run queue": "3",
         "processes": "1,204",
         "longest queue": "1,700 at my_server",

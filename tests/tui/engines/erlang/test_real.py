@@ -61,7 +61,7 @@ async def linked(nodes: list[Beam]) -> None:
 
 
 async def seen(source: ExternalClusterSource, *names: NodeId) -> ClusterView:
-    """Poll until all these nodes are in the view."""
+    """Poll the cluster until all the given nodes have been discovered."""
     view, deadline = ClusterView(), monotonic() + 60
     while not set(names) <= set(view.nodes):
         view = fold(view, await source.look())
@@ -70,16 +70,16 @@ async def seen(source: ExternalClusterSource, *names: NodeId) -> ClusterView:
 
 
 class Watch:
-    """A running source and the view of its facts."""
+    """A poller of a real cluster, and the cluster state that is built from its events."""
 
     def __init__(self, address: str) -> None:
         self.source = ExternalClusterSource(address)
         self.view = ClusterView()
         self.codes: set[str] = set()
-        """The codes of all findings so far."""
+        """The reason codes of all problems that the health checks have reported so far."""
 
     async def until(self, what: str, so: Callable[[], bool], within_s: float = 60.0) -> None:
-        """Fold facts until the condition holds."""
+        """Apply new events to the cluster state until the condition is true."""
         deadline = monotonic() + within_s
         while True:
             facts = self.source.drain()
@@ -93,7 +93,7 @@ class Watch:
             await asyncio.sleep(0.02)
 
     def agree(self, count: int) -> bool:
-        """Return whether this many nodes agree and are healthy."""
+        """Return whether `count` nodes are healthy and agree on the membership."""
         return all_agree(self.view, now(), count)
 
     def state_of(self, observer: NodeId, subject: NodeId) -> MemberState | None:
@@ -103,7 +103,7 @@ class Watch:
         return belief.state if belief is not None else None
 
     def incident(self, subject: NodeId) -> Incident | None:
-        """Return the latest incident of a node."""
+        """Return the record of a node's latest failure, or None if it has none."""
         found = [each for each in self.view.incidents if each.subject == subject]
         return found[-1] if found else None
 
@@ -125,7 +125,7 @@ async def test_killed_node_is_marked_dead_and_recovers_after_a_restart(tmp_path:
                 lambda: watch.state_of(N1, N3) is DEAD and watch.state_of(N2, N3) is DEAD,
             )
             assert "not-connected" not in watch.codes
-            # A newly started adapter has no record that n3 ran a workload.
+            # A new adapter never saw n3 run a workload, so it doesn't report n3 as missing.
             view, at, _ = await poll_once(some.address(N1))
             assert status(view, at).reasons == []
             assert diagnoses(view) == [("former-peer", ())]
@@ -287,17 +287,17 @@ async def test_real_node_receives_only_allowed_calls(tmp_path: Path) -> None:
         await node.evaluate(" ".join(TRACES.split()))
         await node.evaluate("global:register_name(leader, self())")
         source = ExternalClusterSource(some.address(N1))
-        tell = "begin tracer_here ! {tell, self()}, receive {seen, All} -> All end end"
+        query = "begin tracer_here ! {tell, self()}, receive {seen, All} -> All end end"
         all_kinds = {("erlang", "nodes", ""), ("global", "whereis_name", "leader")}
         calls: list[tuple[str, str, str]] = []
         deadline = monotonic() + 60
         while not all_kinds <= set(calls) or not any(f == "expr" for _, f, _ in calls):
             assert monotonic() < deadline, calls
             await source.look()
-            said = await node.evaluate(tell)
-            assert "something_else" not in said
-            calls = re.findall(r"\{asked,(\w+),(\w+),\[([^\]]*)\]\}", said)
-            assert len(calls) == said.count("asked")
+            output = await node.evaluate(query)
+            assert "something_else" not in output
+            calls = re.findall(r"\{asked,(\w+),(\w+),\[([^\]]*)\]\}", output)
+            assert len(calls) == output.count("asked")
         await source.close()
         for module, function, given in calls:
             if function in ("expr", "is_regular", "select"):

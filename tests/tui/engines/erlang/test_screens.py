@@ -31,7 +31,7 @@ from tui.view.model import ClusterView
 NAMES = tuple(NodeId(f"shop{number}@10.0.0.5") for number in range(1, 4))
 LOST = NAMES[2]
 SIZES = ((120, 36), (80, 24))
-TELLING = EngineInfo("Erlang", 250_000, ("memory", "uptime"), suspects=False)
+ENGINE_INFO = EngineInfo("Erlang", 250_000, ("memory", "uptime"), suspects=False)
 PROCESSES = (
     ProcessRow(
         "<0.311.0>", "Quiz.Router", "Quiz.Router.init/1", "Quiz.Router.slow/1", 3_104, 9_100_000, 81_204,
@@ -92,21 +92,21 @@ def row(name: NodeId, *, lost: bool) -> PolledNode:
 
 
 def scene(phases: tuple[tuple[NodeId, ...], ...] = ((), (LOST,))) -> Scene:
-    """Return the scene after polling for three seconds per phase. Each phase is a tuple of the
-    nodes that are stopped during it.
+    """Return the dashboard's state after three seconds of polling per phase. Each phase is a tuple
+    of the nodes that are stopped during it.
     """
     teller, view = PollDiffer(START // 1_000), ClusterView()
     for tick in range(12 * len(phases)):
         down = phases[tick // 12]
         rows = {name: row(name, lost=LOST in down) for name in NAMES if name not in down}
         silent = {name: f"{name} hung up" for name in down}
-        looked = Poll(START + tick * 250_000, 250_000, rows, silent, TELLING)
-        view = fold(view, teller.diff(looked))
+        poll = Poll(START + tick * 250_000, 250_000, rows, silent, ENGINE_INFO)
+        view = fold(view, teller.diff(poll))
     return Scene(view, view.at, source=f"erlang://{NAMES[0]}", selected=NAMES[0])
 
 
-def said(frame: Frame) -> list[str]:
-    """Return the lines of a frame."""
+def text_lines(frame: Frame) -> list[str]:
+    """Return the text lines of a rendered screen."""
     return ["".join(chars) for chars in frame.chars]
 
 
@@ -114,15 +114,15 @@ def said(frame: Frame) -> list[str]:
 @pytest.mark.parametrize("size", SIZES)
 def test_recovery_of_an_erlang_node_has_no_suspicion(size: tuple[int, int]) -> None:
     frame = recovery.paint(scene(), *size)
-    assert any("poll interval of 0.25 s" in line for line in said(frame))
-    assert not any("Suspect" in line for line in said(frame))
+    assert any("poll interval of 0.25 s" in line for line in text_lines(frame))
+    assert not any("Suspect" in line for line in text_lines(frame))
     assert_golden_body(f"foreign-erlang-recovery-{size[0]}x{size[1]}", frame)
 
 
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
-    lines = said(matrix.paint(scene(), *size))
+    lines = text_lines(matrix.paint(scene(), *size))
     head = next(line for line in lines if "agrees" in line)
     assert ("shop1" if size[0] >= 100 else "hop1") in head
     assert "0.5" not in head
@@ -131,14 +131,14 @@ def test_matrix_headers_omit_a_shared_host(size: tuple[int, int]) -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_overview_omits_a_shared_host(size: tuple[int, int]) -> None:
-    lines = said(home.paint(scene(), *size))
+    lines = text_lines(home.paint(scene(), *size))
     row = next(line for line in lines if "││" in line and "shop1 " in line and "alive" in line)
     assert "@" not in row.partition("││")[2]
 
 
 @pytest.mark.wording
 def test_the_log_names_the_reporter_and_the_subject() -> None:
-    lines = said(events.paint(replace(scene(), filter="shop"), 120, 36))
+    lines = text_lines(events.paint(replace(scene(), filter="shop"), 120, 36))
     assert any("shop1@10.0.0.5 marked shop3@10.0.0.5 as dead" in line for line in lines)
     assert any("shop3@10.0.0.5 hung up" in line for line in lines)
 
@@ -162,7 +162,7 @@ def test_an_application_is_shown_as_a_tree(size: tuple[int, int]) -> None:
 @pytest.mark.wording
 @pytest.mark.parametrize("size", SIZES)
 def test_diagnosis_of_a_dead_node_has_a_step_instead_of_details(size: tuple[int, int]) -> None:
-    text = "\n".join(said(home.paint(scene(), *size)))
+    text = "\n".join(text_lines(home.paint(scene(), *size)))
     assert "→ check the process" in text
     assert "limit of" not in text
 
@@ -170,7 +170,7 @@ def test_diagnosis_of_a_dead_node_has_a_step_instead_of_details(size: tuple[int,
 @pytest.mark.wording
 @pytest.mark.parametrize("phases", [((), (LOST,), (), NAMES), ((), (LOST,), NAMES)])
 def test_recovery_panel_omits_an_earlier_incident_during_a_total_outage(phases) -> None:
-    lines = said(home.paint(scene(phases), 120, 36))
+    lines = text_lines(home.paint(scene(phases), 120, 36))
     panel = "\n".join(lines[next(n for n, line in enumerate(lines) if "╭ 5 Recovery" in line) :])
     assert "Action needed" in panel
     assert "went silent" not in panel
@@ -205,10 +205,10 @@ def test_keys_lead_from_a_node_to_its_applications_and_back() -> None:
 
 @pytest.mark.wording
 def test_help_lists_the_applications_shortcut_only_if_available() -> None:
-    for shown, told in ((scene(), True), (Scene(ClusterView(), START), False)):
+    for shown, expected in ((scene(), True), (Scene(ClusterView(), START), False)):
         frame = Frame(120, 55)
         paint_help(frame, shown, "node")
-        assert any("supervision trees" in line for line in said(frame)) == told
+        assert any("supervision trees" in line for line in text_lines(frame)) == expected
 
 
 def test_status_lists_each_process_with_its_supervisor() -> None:
@@ -224,8 +224,8 @@ def test_unconnected_nodes_do_not_agree() -> None:
         name: replace(row(name, lost=False), opinions={name: PolledState(MemberState.ALIVE)})
         for name in NAMES
     }
-    looked = Poll(START, 250_000, rows, {}, TELLING)
-    view = fold(ClusterView(), PollDiffer(START // 1_000).diff(looked))
+    poll = Poll(START, 250_000, rows, {}, ENGINE_INFO)
+    view = fold(ClusterView(), PollDiffer(START // 1_000).diff(poll))
     assert [reason.word for reason in status(view, START).reasons] == ["unconnected"]
     assert not status(view, START).fine
 

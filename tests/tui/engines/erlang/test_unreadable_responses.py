@@ -28,12 +28,12 @@ async def test_undecodable_response_does_not_close_the_connection(
         return [LATER] if call[1] in odd else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: line_for(look, groups_total=1) is not None)
-        assert shows(look, unread={"global:registered_names"})
-        assert line_for(look, names_total=1) is None
+        poll = await until(adapter, lambda poll: line_for(poll, groups_total=1) is not None)
+        assert shows(poll, unread={"global:registered_names"})
+        assert line_for(poll, names_total=1) is None
         odd.clear()
-        look = await until(adapter, lambda look: line_for(look, names_total=1) is not None)
-        assert line_for(look, unread={"any"}) is None
+        poll = await until(adapter, lambda poll: line_for(poll, names_total=1) is not None)
+        assert line_for(poll, unread={"any"}) is None
         assert (len(fake.callers), fake.hung_up) == (1, 0)
 
 
@@ -45,9 +45,9 @@ async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
         return counts.get(str(call[2][0]), 0) if call[:2] == ("ets", "info") else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: line_for(look, groups_total=1) is not None)
-        assert shows(look, groups=(), groups_total=100_001)
-        assert (line_for(look, names_total=1) or "").startswith("2, ")
+        poll = await until(adapter, lambda poll: line_for(poll, groups_total=1) is not None)
+        assert shows(poll, groups=(), groups_total=100_001)
+        assert (line_for(poll, names_total=1) or "").startswith("2, ")
         assert {("global", "registered_names", 0)} == kinds(fake) & {
             ("global", "registered_names", 0),
             ("pg", "which_groups", 0),
@@ -56,7 +56,9 @@ async def test_very_many_names_and_groups_are_counted_but_not_listed() -> None:
 
 
 def shows(poll: Poll, **answers) -> bool:
-    """Return whether the node's details include the lines for these fields of `ErlangAnswers`."""
+    """Return whether the polled node's details contain the lines that `ErlangAnswers(**answers)`
+    would produce.
+    """
     expected = set(detail_rows(ErlangAnswers(**answers)))
     assert expected
     return NodeId(NAME) in poll.rows and expected <= set(poll.rows[NodeId(NAME)].extras)
@@ -78,9 +80,9 @@ async def test_node_without_a_readable_peer_list_is_silent_not_isolated(answer: 
         return answer if call[1:] == ("nodes", ()) else calm(call)
 
     async with Fake(NAME, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: bool(look.silent))
-        assert not look.rows
-        assert look.failures == {NAME: "other"}
+        poll = await until(adapter, lambda poll: bool(poll.silent))
+        assert not poll.rows
+        assert poll.failures == {NAME: "other"}
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Pins the text of the Erlang adapter's findings and errors."""
+"""Checks the exact wording of the Erlang adapter's diagnoses and error messages."""
 
 import pytest
 
@@ -377,7 +377,7 @@ FINDINGS = {
         }
     ],
 }
-"""The text fields of each scenario's findings, without the empty fields."""
+"""The expected messages of each scenario's diagnoses. Empty fields are omitted."""
 ERRORS = {
     "no proof of the cookie": "n1@127.0.0.1 could not prove that it knows the cookie, so masterless closed the connection",
     "protocol too old": "n1@127.0.0.1 uses version 5 of the Erlang distribution protocol, but masterless supports only version 6 (OTP 23 and later)",

@@ -1,4 +1,4 @@
-"""Starts two connected Erlang nodes that can run stand-ins for Horde, PubSub and libring."""
+"""Fixtures that start two connected Erlang nodes with fakes of Horde, PubSub and libring."""
 
 import asyncio
 import subprocess
@@ -28,7 +28,7 @@ def stand_ins(tmp_path_factory):
 
 @pytest.fixture
 async def shop(tmp_path, stand_ins, monkeypatch):
-    """Two nodes and an adapter that confirms a problem after one second."""
+    """Yield two Erlang nodes, and an adapter that reports a problem once it has lasted a second."""
     package = "tui.engines.erlang.elixir"
     monkeypatch.setattr(f"{package}.health.checker.CONVERGES_US", 1_000_000)
     monkeypatch.setattr(f"{package}.health.processes.CALL_S", 1.0)

@@ -1,4 +1,4 @@
-"""Inspecting a cluster must not give the inspector a share of the application's hash ring."""
+"""Tests that connecting to a cluster doesn't add masterless to the application's libring hash ring."""
 
 import asyncio
 import signal
@@ -37,7 +37,7 @@ CONNECTIONS = "[up || {nodeup, _, _} <- element(2, process_info(whereis(events),
 
 
 class Application:
-    """Nodes that can run the stand-in for libring."""
+    """A group of Erlang nodes that can run a fake of the libring library."""
 
     def __init__(self, cluster, stand_ins):
         self.cluster = cluster

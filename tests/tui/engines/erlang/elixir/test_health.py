@@ -1,4 +1,4 @@
-"""Tests which states of an application are reported, and which are tolerated."""
+"""Tests which states of an Elixir application the health checks report as problems."""
 
 import pytest
 
@@ -84,9 +84,9 @@ CASES = {
 }
 
 
-@pytest.mark.parametrize("case", CASES)
-def test_problem_is_reported_only_after_it_persists(case):
-    a, b, expected = CASES[case]
+@pytest.mark.parametrize("scenario", CASES)
+def test_problem_is_reported_only_after_it_persists(scenario):
+    a, b, expected = CASES[scenario]
     checker, states = ApplicationHealthChecker(), cluster(a, b)
     assert checker.check(states, set(), START) == ((), bool(expected))
     findings, unsettled = checker.check(states, set(), START + CONVERGES_US)

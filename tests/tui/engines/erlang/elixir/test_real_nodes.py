@@ -1,4 +1,4 @@
-"""Reads an application from real nodes that run stand-ins for the Elixir libraries."""
+"""Tests the inspection of an application on real Erlang nodes that run fake Elixir libraries."""
 
 import re
 from time import monotonic

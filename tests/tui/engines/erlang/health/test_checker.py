@@ -1,4 +1,4 @@
-"""Diagnoses of Erlang clusters, from the responses of their nodes."""
+"""Tests of the health checks for Erlang clusters, with scripted responses from the nodes."""
 
 import pytest
 from msgspec.structs import replace
@@ -96,7 +96,7 @@ DIAGNOSES = {
     "application starting": [("application-stopped", "application-starting", "b")],
     "application missing": [("application-stopped", "application-missing", "b")],
 }
-"""The code, the subcode and the initials of the nodes of each finding, in order."""
+"""The expected findings of each scenario, as (code, subcode, first letters of the affected nodes)."""
 MUST_START = {
     "copy holder dead": "d",
     "two copy holders dead": "cd",
@@ -154,9 +154,12 @@ def test_lock_holder_is_identified():
 
 
 def test_error_of_an_unreachable_node_is_the_cause():
-    _, unheard = SCENARIOS["specified node unreachable"]
+    _, unreachable = SCENARIOS["specified node unreachable"]
     (finding,) = findings_of("specified node unreachable")
-    assert (finding.cause, finding.short_cause) == (unheard.absent[D], unheard.short_causes[D])
+    assert (finding.cause, finding.short_cause) == (
+        unreachable.absent[D],
+        unreachable.short_causes[D],
+    )
 
 
 IDLE = NodeApplications()

@@ -1,4 +1,6 @@
-"""Tests of the checks of limits, `global` locks and node names, and of the suggested calls."""
+"""Tests of the health checks for resource limits, `global` locks and node names, and of the shell
+commands that those checks suggest.
+"""
 
 import asyncio
 import shutil
@@ -166,7 +168,9 @@ async def test_suggested_call_connects_a_node_and_a_short_name_is_explained(tmp_
 
 
 def suggested_calls(shell):
-    """Return calls with their results, as `io:format("~0p")` prints them."""
+    """Return the Erlang or Elixir calls that the health checks suggest, each with its expected
+    result as `io:format("~0p")` prints it.
+    """
     return {
         shell.format_start_applications(["sasl"]): "{ok,[sasl]}",
         shell.format_start_applications(["mnesia", "sasl"]): "[{ok,[mnesia]},{ok,[]}]",

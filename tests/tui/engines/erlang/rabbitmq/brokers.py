@@ -22,8 +22,9 @@ _VM_OPTIONS: Final = (
     "-kernel inet_dist_use_interface {127,0,0,1}"
 )
 _NO_RECONCILIATION: Final = "-rabbit vhost_process_reconciliation_enabled false"
-"""Keeps a stopped virtual host down. RabbitMQ 4 schedules its restart whenever a broker joins, and
-disabling the setting later doesn't cancel that timer."""
+"""A boot option that prevents RabbitMQ 4 from restarting a stopped virtual host. It must be set at
+boot, because changing it later doesn't cancel a scheduled restart.
+"""
 
 
 class Brokers(Beams):

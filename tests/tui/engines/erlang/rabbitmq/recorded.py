@@ -28,7 +28,9 @@ Responses = dict[str, str]
 
 
 def _key(call: RemoteCall) -> str:
-    """Return a readable name of a call. A checksum stands for match specifications and programs."""
+    """Return the key under which a call's response is recorded. A checksum replaces long arguments,
+    such as match specifications.
+    """
     words = (
         a if isinstance(a, str | int) else f"{crc32(encode_term(a)):08x}" for a in call.arguments
     )
@@ -86,9 +88,7 @@ def _unreachable(answers):
 
 
 def findings_for(answers, unreachable=None):
-    """Return the findings that are reported once the cluster's state has persisted for
-    long enough.
-    """
+    """Return the problems that the health checks report after their confirmation delay."""
     return diagnose(answers, unreachable or _unreachable(answers))[1]
 
 

@@ -63,7 +63,9 @@ def rows(*terms):
 
 
 async def replay_with(state, name, prefix, response):
-    """Replay one broker with another response to the first call that starts with `prefix`."""
+    """Replay one broker's recorded responses, but substitute `response` for the first call whose
+    name starts with `prefix`.
+    """
     responses = load(state)[name]
     call = next(call for call in responses if call.startswith(prefix))
     return await replay_node(name, responses | {call: encode_term(response).hex()})

@@ -1,4 +1,4 @@
-"""Takes three real RabbitMQ brokers through each failure, and runs the suggested commands."""
+"""Injects each failure into three real RabbitMQ brokers, and runs the suggested repair commands."""
 
 import asyncio
 import os
@@ -72,7 +72,7 @@ async def record(brokers, state, names):
 
 
 async def expect_alarms(brokers, adapter, *subcodes, state=""):
-    """Wait for exactly these alarms, and return the first."""
+    """Wait until the active alarms have exactly these subcodes, and return the first alarm."""
 
     def matches(poll):
         assert not any("mnesia" in str(finding).lower() for finding in poll.findings)
@@ -91,7 +91,7 @@ async def expect_alarms(brokers, adapter, *subcodes, state=""):
 
 
 async def assert_polling_causes_no_traffic(brokers):
-    """Compare the packets between brokers during many reads with those of an equal idle time.
+    """Check that polling adds no traffic between brokers, compared with an equal idle period.
 
     The brokers' own traffic has bursts, so the measurement is repeated. Traffic that the reads cause
     would appear in every measurement.

@@ -55,7 +55,9 @@ BESIDE = (
     *("Elixir.My.Rooms.ProcessesSupervisor", "Elixir.My.Tracker_shard0"),
     *("Elixir.My.Tracker_shard1", "Elixir.Shop.Cart.Crdt", "Elixir.Swarm.Registry", "rex"),
 )
-"""`Shop.Cart.Crdt` belongs to a server whose names only resemble those of Horde."""
+"""Other registered process names. `Shop.Cart.Crdt` looks like a name of Horde's, but belongs to an
+unrelated server.
+"""
 REGISTERED = [Atom(name) for name in (*BEGUN, *BESIDE)]
 PLACES = {name: Pid(Atom(A), number, 0, 7) for number, name in enumerate(BEGUN, 180)}
 NODES: Term = [Atom(A), Atom(C)]
@@ -71,7 +73,7 @@ PUBS: Term = [
 
 
 def real(call: Call) -> Term:
-    """Return the recorded response of the first node."""
+    """Return the response to `call` that was recorded from the first of the real nodes."""
     module, function, arguments = call
     first = arguments[0] if arguments else ""
     match module, function, first:
@@ -256,8 +258,8 @@ async def test_libraries_are_read_over_a_connection() -> None:
         return others(call) if found is REFUSED else found
 
     async with Fake(A, answers).up() as fake, watched(fake) as adapter:
-        look = await until(adapter, lambda look: "Swarm" in dict(look.rows[NodeId(A)].extras))
-        shown = look.rows[NodeId(A)].extras
+        poll = await until(adapter, lambda poll: "Swarm" in dict(poll.rows[NodeId(A)].extras))
+        shown = poll.rows[NodeId(A)].extras
         assert ("Swarm", "2 names, 1 here: worker:c:2") in shown
         assert any(text.endswith("libring)") for _, text in shown)
         assert fake.others == []
@@ -266,15 +268,15 @@ async def test_libraries_are_read_over_a_connection() -> None:
 
 @pytest.mark.wording
 def test_running_library_that_was_not_read_is_reported() -> None:
-    said = ErlangAnswers(
+    responses = ErlangAnswers(
         applications={"horde": "0.10.0", "swarm": "3.4.0"},
         libraries=LibraryState(swarm=ClusterNames(0, 0)),
     )
-    assert dict(detail_rows(said)) == {
+    assert dict(detail_rows(responses)) == {
         "Swarm": "0 names, 0 here",
         "also runs": "horde 0.10.0, swarm 3.4.0 (not inspected: horde)",
     }
-    assert detected_library_names(said.libraries) == {"swarm"}
+    assert detected_library_names(responses.libraries) == {"swarm"}
 
 
 @pytest.mark.wording

@@ -1,4 +1,4 @@
-"""Tests of how long a one-shot command waits for the first scan of a node."""
+"""Tests of how long a command such as `status` waits for the first scan of a node's processes."""
 
 import asyncio
 

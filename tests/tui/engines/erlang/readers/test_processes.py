@@ -82,7 +82,7 @@ def test_no_other_program_is_ever_sent() -> None:
 
 
 class Node:
-    """A node whose processes each use their number as queue length, memory and reductions."""
+    """A fake node on which process number N reports N as its queue length, memory and reductions."""
 
     def __init__(self, count: int) -> None:
         self.count = count
@@ -132,23 +132,25 @@ async def test_process_row_has_name_functions_and_reduction_rate() -> None:
 
 
 SERVER: Term = (Atom("quiz"), Atom("init"), 1)
-LOOK_US = 10_000
+SAMPLE_US = 10_000
 """Microseconds between two samples of a mailbox."""
 
 
 def mailbox(*lengths: int, begun: Term = SERVER, now: Term = SERVER) -> ProcessReader:
     """Return a reader for one process whose mailbox has these lengths and then stays constant."""
-    looks = 0
+    sample_count = 0
 
     async def run(expression: Term, _: list[Term]) -> object:
-        nonlocal looks
+        nonlocal sample_count
         if expression is BUSIEST:
             waits: list[Term] = [((Atom("message_queue_len"), lengths[0]), process(1))]
             return Atom("value"), (0, 200_000, ME, waits, [], [(900_000, process(1))]), []
         if expression is WATCHED:
-            told: list[Term] = [[each] for each in (lengths if not looks else lengths[-1:] * 99)]
-            began, looks = looks, looks + len(told)
-            return Atom("value"), (began * LOOK_US, looks * LOOK_US, told), []
+            samples: list[Term] = [
+                [each] for each in (lengths if not sample_count else lengths[-1:] * 99)
+            ]
+            began, sample_count = sample_count, sample_count + len(samples)
+            return Atom("value"), (began * SAMPLE_US, sample_count * SAMPLE_US, samples), []
         if expression is MONITORS:
             return Atom("value"), ([[(Atom("process"), (ROUTER, Atom("n2@h")))]],), []
         info: Term = [(Atom("message_queue_len"), lengths[0]), (Atom("current_function"), now)]
