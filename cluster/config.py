@@ -20,6 +20,11 @@ from typing import Final, Literal
 from msgspec import Struct
 from msgspec.structs import replace
 
+TimeUs = int
+"""A point in time, in microseconds."""
+DurationUs = int
+"""A length of time, in microseconds."""
+
 MS: Final = 1_000
 SECOND: Final = 1_000_000
 RECEIPTS_MAX: Final = 16

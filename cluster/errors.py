@@ -4,6 +4,11 @@ from __future__ import annotations
 
 from typing import Generic, Literal, TypeVar
 
+ExitStatus = int
+"""The exit status of a command or a process."""
+ErrorText = str
+"""A message for the user that explains why something failed or was rejected."""
+
 Kind = TypeVar("Kind", bound=str)
 
 
